@@ -19,6 +19,8 @@ const SYNC_TIME: Duration = Duration::from_micros(1500);
 #[derive(Clone, Debug)]
 pub struct Disk {
     inner: Arc<Mutex<Content>>,
+    /// Where on it a process that has this handle mounted puts its data dirs.
+    folder: String,
 }
 
 #[derive(Debug)]
@@ -83,7 +85,13 @@ impl Disk {
             sync_time: SYNC_TIME,
             is_full: false,
         };
-        Self { inner: Arc::new(Mutex::new(content)) }
+        Self { inner: Arc::new(Mutex::new(content)), folder: String::new() }
+    }
+
+    /// A handle on the same disk for a mount with a `subPath`.
+    #[must_use]
+    pub fn below(&self, folder: &str) -> Self {
+        Self { inner: Arc::clone(&self.inner), folder: folder.to_owned() }
     }
 
     /// Throws everything away. A process that still runs keeps what it has in memory, and what it
@@ -156,7 +164,7 @@ impl Disk {
             sync_time: SYNC_TIME,
             is_full: false,
         };
-        Self { inner: Arc::new(Mutex::new(copy)) }
+        Self { inner: Arc::new(Mutex::new(copy)), folder: self.folder.clone() }
     }
 
     /// IDs of the member and cluster whose data is at `path` relative to the mount.
@@ -194,7 +202,10 @@ impl Dir {
             .max_by_key(|(length, _, _)| *length)
             .map_or_else(
                 || Self { disk: Disk::new(), path: path.to_owned() },
-                |(_, disk, path)| Self { disk: disk.clone(), path },
+                |(_, disk, path)| {
+                    let path = format!("{}/{path}", disk.folder).trim_matches('/').to_owned();
+                    Self { disk: disk.clone(), path }
+                },
             )
     }
 

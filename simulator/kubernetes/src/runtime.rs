@@ -35,7 +35,7 @@ pub enum Volume {
     Files(BTreeMap<String, Vec<u8>>),
     /// A persistent volume; lives until [`ContainerRuntime::delete_volume`].
     Persistent {
-        /// Name of the PersistentVolume.
+        /// Name of the PersistentVolume; where a folder of it is mounted, a slash and that folder follow.
         volume: String,
     },
     /// A folder that lives as long as the pod.
@@ -68,10 +68,18 @@ pub struct ContainerId(pub u64);
 pub struct HttpProbe {
     /// Port in the pod.
     pub port: u16,
-    /// Path with query.
+    /// Path with query; empty where it is enough that somebody listens.
     pub path: String,
     /// Seconds until the attempt counts as failed.
     pub timeout_seconds: u32,
+}
+
+impl HttpProbe {
+    /// Whether it ends with the connection, as one by `tcpSocket` does. That counts as status 200.
+    #[must_use]
+    pub fn only_connects(&self) -> bool {
+        self.path.is_empty()
+    }
 }
 
 /// Why a container could not be started, as the kubelet would put it in `waiting.reason`.

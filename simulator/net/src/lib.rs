@@ -11,6 +11,7 @@ pub mod determinism;
 mod hosts;
 mod loopback;
 mod outside;
+mod real_time;
 mod sim;
 mod stream;
 pub mod trace;
@@ -25,6 +26,7 @@ use std::{
 
 pub use loopback::LoopbackNet;
 pub use outside::Outside;
+pub use real_time::in_real_time;
 pub use sim::{Latency, Leftover, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};
 

@@ -10,6 +10,8 @@ mod hosts;
 mod image;
 pub mod probe;
 mod program;
+mod stand_in;
+mod start;
 mod volumes;
 
 use std::{
@@ -25,8 +27,9 @@ use tokio::sync::Notify;
 pub use errand::{Ended, Errand};
 pub use image::{EtcdImages, Images};
 pub use program::{Process, Program, Start};
+pub use stand_in::StandIn;
 
-use self::{bystander::Bystander, volumes::Volumes};
+use self::{stand_in::repository, volumes::Volumes};
 use crate::{
     clock::Clock,
     etcd::{Disk, Glance},
@@ -59,6 +62,8 @@ pub struct SimRuntime {
 
 struct Inner {
     images: Box<dyn Images>,
+    /// By repository.
+    stand_ins: BTreeMap<String, StandIn>,
     registry_away: bool,
     pods: BTreeMap<String, Pod>,
     containers: BTreeMap<ContainerId, Running>,
@@ -99,6 +104,7 @@ impl SimRuntime {
     ) -> Self {
         let inner = Inner {
             images: Box::new(images),
+            stand_ins: BTreeMap::from([(repository(MESH_IMAGE).to_owned(), StandIn::Idles)]),
             registry_away: false,
             pods: BTreeMap::new(),
             containers: BTreeMap::new(),
@@ -108,6 +114,11 @@ impl SimRuntime {
             observations: Vec::new(),
         };
         Self { net, clock, wake, inner: Arc::new(Mutex::new(inner)) }
+    }
+
+    /// Lets containers of an image run, in all of its versions.
+    pub fn stand_in(&self, image: &str, with: StandIn) {
+        self.inner.lock().stand_ins.insert(repository(image).to_owned(), with);
     }
 
     /// The host that a pod runs on at the moment.
@@ -243,7 +254,7 @@ impl SimRuntime {
         probe: &HttpProbe,
     ) -> Option<u16> {
         let running = inner.containers.get(&container).filter(|it| !it.ended)?;
-        let certain = self.net.is_whole();
+        let certain = self.net.is_whole() && !probe.only_connects();
         certain.then(|| running.process.status_at_once(probe))?
     }
 
@@ -270,52 +281,6 @@ impl SimRuntime {
             runtime.ended(container, code, false);
         });
     }
-
-    fn start_in_pod(
-        &self,
-        pod_uid: &str,
-        container: &Container,
-    ) -> Result<(ContainerId, HostId), StartFailed> {
-        let mut guard = self.inner.lock();
-        let inner = &mut *guard;
-        if inner.registry_away {
-            let image = &container.image;
-            let why = format!("failed to pull image \"{image}\": dial tcp: i/o timeout");
-            return Err(failed("ErrImagePull", &why));
-        }
-        let pod =
-            inner.pods.get(pod_uid).ok_or_else(|| failed("CreateContainerError", "no sandbox"))?;
-        let bystands = container.image == MESH_IMAGE;
-        let mut others = inner.containers.values();
-        let busy = others.any(|it| it.pod_uid == pod_uid && it.works());
-        if busy && !bystands {
-            return Err(failed(
-                "CreateContainerError",
-                "not modelled: several containers in one pod",
-            ));
-        }
-        let program = Program {
-            image: container.image.clone(),
-            argv: container.command.iter().chain(&container.args).cloned().collect(),
-            env: container.env.clone(),
-            files: volumes::files(container),
-            disks: inner.volumes.mount(pod_uid, container),
-        };
-        let start = Start {
-            host: pod.host,
-            label: pod.sandbox.name.clone(),
-            own_name: pod.sandbox.full_name.clone(),
-            program,
-        };
-        let process: Box<dyn Process> =
-            if bystands { Box::new(Bystander::default()) } else { inner.images.start(start)? };
-        inner.last += 1;
-        let id = ContainerId(inner.last);
-        inner
-            .containers
-            .insert(id, Running { pod_uid: pod_uid.to_owned(), process, ended: false, bystands });
-        Ok((id, pod.host))
-    }
 }
 
 impl ContainerRuntime for SimRuntime {
@@ -341,7 +306,7 @@ impl ContainerRuntime for SimRuntime {
     }
 
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
-        let (id, host) = self.start_in_pod(pod_uid, container)?;
+        let (id, host) = self.inner.lock().start_in_pod(pod_uid, container)?;
         self.await_exit(id, host);
         Ok(id)
     }

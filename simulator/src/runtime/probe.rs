@@ -32,7 +32,7 @@ where
     let url = format!("http://{to}{}", probe.path);
     let limit = Duration::from_secs(u64::from(probe.timeout_seconds.max(1)));
     let failed = |why: &str| format!("Get \"{url}\": {why}");
-    match timeout(limit, ask(connecting, to, &probe.path)).await {
+    match timeout(limit, ask(connecting, to, probe)).await {
         Ok(answer) => answer.map_err(|why| failed(&why)),
         Err(_) => Err(failed(
             "context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
@@ -43,15 +43,18 @@ where
 async fn ask<S>(
     connecting: impl Future<Output = io::Result<S>>,
     to: SocketAddr,
-    path: &str,
+    probe: &HttpProbe,
 ) -> Result<u16, String>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let stream = connecting.await.map_err(|error| format!("dial tcp {to}: connect: {error}"))?;
+    if probe.only_connects() {
+        return Ok(http::StatusCode::OK.as_u16());
+    }
     let text = |error: hyper::Error| error.to_string();
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(text)?;
-    let request = http::Request::get(path)
+    let request = http::Request::get(&probe.path)
         .header(http::header::HOST, to.to_string())
         .header(http::header::USER_AGENT, "kube-probe/1.34")
         .header(http::header::CONNECTION, "close")

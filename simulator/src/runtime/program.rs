@@ -63,6 +63,11 @@ pub trait Process: Send {
     /// The status of what it would answer right now; `None` where only asking can tell.
     fn status_at_once(&self, probe: &HttpProbe) -> Option<u16>;
 
+    /// Files that it has left in the pod's scratch folders, by absolute path.
+    fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
+        BTreeMap::new()
+    }
+
     /// What it printed last.
     fn logs(&self) -> Vec<String>;
 

@@ -25,12 +25,15 @@ impl Volumes {
         for (path, volume) in &container.mounts {
             let disk = match volume {
                 Volume::Files(_) => continue,
-                Volume::Persistent { volume } => self.persistent.entry(volume.clone()).or_default(),
+                Volume::Persistent { volume } => {
+                    let (volume, folder) = volume.split_once('/').unwrap_or((volume, ""));
+                    self.persistent.entry(volume.to_owned()).or_default().below(folder)
+                }
                 Volume::Scratch => {
-                    self.scratch.entry((pod_uid.to_owned(), path.clone())).or_default()
+                    self.scratch.entry((pod_uid.to_owned(), path.clone())).or_default().clone()
                 }
             };
-            disks.insert(path.clone(), disk.clone());
+            disks.insert(path.clone(), disk);
         }
         disks
     }

@@ -13,6 +13,7 @@ mod calls;
 mod clients;
 mod connector;
 mod follower;
+mod gateway;
 mod kubernetes;
 mod names;
 mod operator;
@@ -42,6 +43,7 @@ pub use self::{
     agents::{InPlaceOf, OPERATOR_IMAGE},
     calls::{Calls, Counter, ETCD_READS},
     connector::Connector,
+    gateway::Gateway,
     names::{Names, Services},
     operator::{Ended, Operator, operator_options},
     ruling::{Outgoing, Refusal, Retell, Ruling, Side, Wire},

@@ -18,8 +18,8 @@ use super::{
 /// Overhears one process's calls, and rules what becomes of them.
 #[derive(Clone)]
 pub struct Tap {
-    counter: Counter,
-    line: Line,
+    pub(super) counter: Counter,
+    pub(super) line: Line,
 }
 
 impl Tap {

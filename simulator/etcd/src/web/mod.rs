@@ -4,6 +4,7 @@
 //! Always holds: a client port speaks gRPC and plain HTTP, a metrics port only the latter.
 //! Deliberately does not know: what is asked; see [`super::rpc`] and [`pages`].
 
+mod json_gateway;
 mod metrics;
 mod pages;
 mod sniff;

@@ -10,7 +10,7 @@ use std::{fmt::Write as _, sync::Arc};
 use futures::FutureExt;
 use http::{Method, Request, Response, StatusCode, header};
 
-use super::metrics::metrics;
+use super::{json_gateway, metrics::metrics};
 use crate::{failure::Failure, member::Member, server::Server, state::NO_SPACE};
 
 type Page = Response<String>;
@@ -33,6 +33,12 @@ async fn answer_with<B>(
     port: Port,
     read: Read,
 ) -> Page {
+    if let Some(call) = request.uri().path().strip_prefix("/v3/")
+        && (request.method(), port) == (&Method::POST, Port::Clients)
+    {
+        let (status, body) = server.look(|member| json_gateway::answer(member, call));
+        return page(status, body);
+    }
     if request.method() != Method::GET {
         return page(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned());
     }

@@ -43,5 +43,6 @@ pub use verbs::{
 };
 pub use wire::{
     answer::{Reply, Request},
+    protobuf::json_of_protobuf,
     serve::serve,
 };

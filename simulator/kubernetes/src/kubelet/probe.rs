@@ -72,7 +72,7 @@ pub enum Unusable {
     /// Something besides probes.
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
-    /// Only HTTP probes are made.
+    /// Besides HTTP, only `tcpSocket` and `etcdctl endpoint health` are made.
     #[error("not modelled: a {0} that is not httpGet")]
     NotHttp(&'static str),
     /// The port is a name that the container does not give to any of its ports.
@@ -99,20 +99,14 @@ impl Settings {
         if spec.is_null() {
             return Ok(None);
         }
-        let get = &spec["httpGet"];
-        if !get.is_object() {
-            return Err(Unusable::NotHttp(field));
-        }
-        if get["scheme"] == "HTTPS" {
-            return Err(Unusable::Https(field));
-        }
+        let (asked, path) = request(spec, field)?;
         let number = |name: &str, default: i64| spec[name].as_i64().unwrap_or(default);
         let count =
             |name: &str, default: i64| u32::try_from(number(name, default)).unwrap_or(1).max(1);
         Ok(Some(Self {
             http: HttpProbe {
-                port: port(container, &get["port"], field)?,
-                path: get["path"].as_str().unwrap_or("/").to_owned(),
+                port: port(container, &asked, field)?,
+                path: path.to_owned(),
                 timeout_seconds: count("timeoutSeconds", 1),
             },
             initial_delay: SignedDuration::from_secs(number("initialDelaySeconds", 0)),
@@ -122,6 +116,40 @@ impl Settings {
             grace: spec["terminationGracePeriodSeconds"].as_i64(),
         }))
     }
+}
+
+/// Port and path of what a probe asks.
+fn request<'a>(spec: &'a Value, field: &'static str) -> Result<(Value, &'a str), Unusable> {
+    let (get, socket) = (&spec["httpGet"], &spec["tcpSocket"]);
+    if get["scheme"] == "HTTPS" {
+        return Err(Unusable::Https(field));
+    }
+    if get.is_object() {
+        let path = get["path"].as_str().filter(|path| !path.is_empty());
+        return Ok((get["port"].clone(), path.unwrap_or("/")));
+    }
+    if socket.is_object() {
+        return Ok((socket["port"].clone(), ""));
+    }
+    let port = endpoint_health(&spec["exec"]["command"]).ok_or(Unusable::NotHttp(field))?;
+    Ok((port.into(), "/health"))
+}
+
+/// The port of its own pod that `etcdctl endpoint health` asks. It reads through consensus and lists the alarms, as
+/// the page `/health` does.
+fn endpoint_health(command: &Value) -> Option<u16> {
+    let words = command.as_array()?.iter().filter_map(Value::as_str);
+    let (flags, words): (Vec<_>, Vec<_>) = words.partition(|word| word.starts_with('-'));
+    let ["etcdctl" | "/usr/local/bin/etcdctl", "endpoint", "health"] = words[..] else {
+        return None;
+    };
+    let endpoint = match flags[..] {
+        [] => "127.0.0.1:2379",
+        [flag] => flag.strip_prefix("--endpoints=")?.trim_start_matches("http://"),
+        _ => return None,
+    };
+    let (host, port) = endpoint.split_once(':')?;
+    port.parse().ok().filter(|_| ["localhost", "127.0.0.1"].contains(&host))
 }
 
 fn port(container: &Value, port: &Value, probe: &'static str) -> Result<u16, Unusable> {
@@ -308,6 +336,19 @@ mod tests {
         assert_eq!(probe.settings.http.timeout_seconds, 1);
         assert_eq!(probe.settings.period, SignedDuration::from_secs(10));
         assert_eq!((probe.settings.failures, probe.settings.successes), (3, 1));
+    }
+
+    #[test]
+    fn sockets_and_etcdctl_are_probes_too() {
+        let asks = |probe: Value| {
+            let read = Settings::of(&json!({"livenessProbe": probe}), Purpose::Liveness);
+            read.ok().flatten().map(|it| (it.http.port, it.http.only_connects()))
+        };
+        let etcdctl = |flag| json!({"exec": {"command": ["etcdctl", flag, "endpoint", "health"]}});
+        assert_eq!(asks(json!({"tcpSocket": {"port": 2380}})), Some((2380, true)));
+        assert_eq!(asks(etcdctl("--endpoints=http://localhost:2379")), Some((2379, false)));
+        assert_eq!(asks(etcdctl("--endpoints=http://demo:2379")), None);
+        assert_eq!(asks(etcdctl("--cluster")), None);
     }
 
     #[test]

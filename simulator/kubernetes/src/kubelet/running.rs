@@ -175,7 +175,7 @@ impl PodWorker {
             image: spec.text("/image").to_owned(),
             command: environment::words(spec, "command", &env),
             args: environment::words(spec, "args", &env),
-            mounts: volumes::mounts(spec, &self.volumes)?,
+            mounts: volumes::mounts_with(spec, &self.volumes, &env)?,
             env,
         })
     }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     content,
-    environment::{Place, field},
+    environment::{Place, expand, field},
 };
 use crate::{
     api::{
@@ -59,25 +59,38 @@ pub fn mounts(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
 ) -> Result<BTreeMap<String, Volume>, String> {
+    mounts_with(container, volumes, &BTreeMap::new())
+}
+
+/// The same, with the variables that a `subPathExpr` may name.
+pub(super) fn mounts_with(
+    container: &Value,
+    volumes: &BTreeMap<String, Volume>,
+    variables: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, Volume>, String> {
     let mut mounts = BTreeMap::new();
     for mount in container.items("/volumeMounts") {
         let Some(volume) = volumes.get(mount.name_field()) else {
             continue;
         };
         let path = mount.text("/mountPath").trim_end_matches('/');
-        if !mount["subPathExpr"].is_null() {
-            return Err("not modelled: subPathExpr".to_owned());
-        }
-        match (mount["subPath"].as_str().unwrap_or_default(), volume) {
+        let sub_path = match mount["subPathExpr"].as_str() {
+            Some(expression) => expand(expression, variables),
+            None => mount.text("/subPath").to_owned(),
+        };
+        match (sub_path.as_str(), volume) {
             ("", volume) => {
                 mounts.insert(path.to_owned(), volume.clone());
             }
             (file, Volume::Files(files)) => single_file(&mut mounts, path, files.get(file)),
-            (_, _) => {
-                return Err(
-                    "not modelled: subPath of a volume that is not made of files".to_owned()
-                );
+            (folder, Volume::Persistent { volume }) if !folder.split('/').any(|it| it == "..") => {
+                let volume = format!("{volume}/{}", folder.trim_matches('/'));
+                mounts.insert(path.to_owned(), Volume::Persistent { volume });
             }
+            (_, Volume::Persistent { .. }) => {
+                return Err("subPath must not contain '..'".to_owned());
+            }
+            (_, Volume::Scratch) => return Err("not modelled: subPath of an emptyDir".to_owned()),
         }
     }
     Ok(mounts)
@@ -299,6 +312,19 @@ mod tests {
         let host = pod(json!({"name": "host", "hostPath": {"path": "/"}}));
         let refused = contents(&server(), &host, &place()).unwrap_err();
         assert!(refused.to_string().ends_with("not modelled: a volume of kind hostPath"));
+    }
+
+    #[test]
+    fn a_folder_of_a_volume_is_named_by_a_variable() {
+        let mount = json!({"name": "data", "mountPath": "/data", "subPathExpr": "$(POD)"});
+        let persistent = |name: &str| Volume::Persistent { volume: name.to_owned() };
+        let volumes = BTreeMap::from([("data".to_owned(), persistent("pv"))]);
+        let of_pod = |pod: &str| {
+            let variables = BTreeMap::from([("POD".to_owned(), pod.to_owned())]);
+            mounts_with(&json!({"volumeMounts": [mount]}), &volumes, &variables)
+        };
+        assert_eq!(of_pod("demo-1").unwrap()["/data"], persistent("pv/demo-1"));
+        assert!(of_pod("../other").is_err());
     }
 
     #[test]

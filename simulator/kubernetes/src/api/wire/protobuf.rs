@@ -75,6 +75,12 @@ pub(crate) fn to_json(body: &[u8]) -> Result<Value, Unreadable> {
     Ok(Value::Object(object))
 }
 
+/// The object that a client in Go has sent; `None` where the body is no protobuf of Kubernetes.
+#[must_use]
+pub fn json_of_protobuf(body: &[u8]) -> Option<Value> {
+    to_json(body).ok()
+}
+
 /// One field of a message of the table.
 #[derive(Debug)]
 struct Field {

@@ -1,0 +1,69 @@
+//! From a container to the program that runs in it.
+//!
+//! Always holds: one program at a time works in a pod; others may only stand by.
+
+use std::collections::BTreeMap;
+
+use super::{
+    Inner, Process, Program, Running, StandIn, Start, bystander::Bystander, failed,
+    stand_in::repository, volumes,
+};
+use crate::{
+    kubernetes::runtime::{Container, ContainerId, StartFailed, Volume},
+    net::HostId,
+};
+
+impl Inner {
+    pub(super) fn start_in_pod(
+        &mut self,
+        pod_uid: &str,
+        container: &Container,
+    ) -> Result<(ContainerId, HostId), StartFailed> {
+        let image = &container.image;
+        if self.registry_away {
+            let why = format!("failed to pull image \"{image}\": dial tcp: i/o timeout");
+            return Err(failed("ErrImagePull", &why));
+        }
+        let refused = |why| failed("CreateContainerError", why);
+        let pod = self.pods.get(pod_uid).ok_or_else(|| refused("no sandbox"))?;
+        let program = Program {
+            image: image.clone(),
+            argv: container.command.iter().chain(&container.args).cloned().collect(),
+            env: container.env.clone(),
+            files: self.files(pod_uid, container),
+            disks: self.volumes.mount(pod_uid, container),
+        };
+        let start = Start {
+            host: pod.host,
+            label: pod.sandbox.name.clone(),
+            own_name: pod.sandbox.full_name.clone(),
+            program,
+        };
+        let is_busy = self.containers.values().any(|it| it.pod_uid == pod_uid && it.works());
+        let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
+        let stand_in = self.stand_ins.get_mut(repository(image));
+        let bystands = matches!(stand_in, Some(StandIn::Idles));
+        let process: Box<dyn Process> = match stand_in {
+            Some(StandIn::Idles) => Box::new(Bystander::default()),
+            _ if is_busy => return Err(refused("not modelled: several containers in one pod")),
+            Some(StandIn::Prepares(_)) if has_data => {
+                return Err(refused("not modelled: a script on a persistent volume"));
+            }
+            Some(StandIn::Prepares(images)) => images.start(start)?,
+            None => self.images.start(start)?,
+        };
+        self.last += 1;
+        let (id, pod_uid) = (ContainerId(self.last), pod_uid.to_owned());
+        self.containers.insert(id, Running { pod_uid, process, ended: false, bystands });
+        Ok((id, pod.host))
+    }
+
+    /// What is mounted, and what containers before it have left where it can see it.
+    fn files(&self, pod_uid: &str, container: &Container) -> BTreeMap<String, Vec<u8>> {
+        let before = self.containers.values().filter(|it| it.pod_uid == pod_uid);
+        let is_seen =
+            |path: &str| container.mounts.keys().any(|it| path.starts_with(&format!("{it}/")));
+        let left = before.flat_map(|it| it.process.left_files()).filter(|(path, _)| is_seen(path));
+        left.chain(volumes::files(container)).collect()
+    }
+}
