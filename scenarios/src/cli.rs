@@ -4,14 +4,16 @@
 //! Always holds: each option that a reproduce line needs can be given by hand too.
 //! Deliberately does not know: how a command does its work.
 
+mod any_operator;
 mod life;
 mod search;
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, builder::ArgPredicate};
 
 pub use self::{
+    any_operator::{AnyOperator, Card, TryAdapter},
     life::{Compare, Soak},
     search::{Ci, Fuzz, Planted, Shard, Shrink, Sweep},
 };
@@ -62,6 +64,10 @@ pub enum Command {
     /// Holds a commit to the scenarios, to what was found before, and to new stories.
     #[command(after_help = EXIT_CODES)]
     Ci(Ci),
+    /// Takes any operators through the same stories, and gives each a score card.
+    Card(Card),
+    /// Has an operator make one cluster, and shows what its adapter reads of it.
+    Adapter(TryAdapter),
     /// Makes a failing scenario as small as it gets.
     Shrink(Shrink),
     /// Runs a scenario once for every place where a fault could hit it.
@@ -105,6 +111,7 @@ pub struct Run {
     pub all: bool,
     /// Where to run.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
+    #[arg(default_value_if("adapter", ArgPredicate::IsPresent, "serve"))]
     pub world: WorldKind,
     /// The root of all randomness; else what the file says, or 1.
     #[arg(long)]
@@ -148,6 +155,8 @@ pub struct Run {
     /// What names the state of the code on that page, such as a commit and a date.
     #[arg(long, value_name = "TEXT")]
     pub as_of: Option<String>,
+    #[command(flatten)]
+    pub any: AnyOperator,
     /// The real cluster.
     #[command(flatten)]
     pub kube: KubeOptions,

@@ -11,6 +11,8 @@
 // Nobody else uses this crate: a comment is there where it says something.
 #![allow(missing_docs)]
 
+pub mod adapter;
+pub mod card;
 pub mod cli;
 pub mod commands;
 pub mod faults;

@@ -3,6 +3,7 @@
 //! Owns: verdicts with their exit codes, and the report that every output is made from.
 //! Always holds: a report reproduces: it carries the command that runs the same thing again.
 
+mod remarks;
 mod untested;
 
 use std::{fmt, time::Duration};
@@ -10,6 +11,7 @@ use std::{fmt, time::Duration};
 use chaos::{Violation, history::Summary};
 use serde::Serialize;
 
+pub use self::remarks::Remarks;
 pub use self::untested::{Untested, WhyUntested};
 use crate::{scenario::run_as::fixed, world::Calls};
 
@@ -98,6 +100,9 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// What the status and the events said, when it did not pass.
     pub said: Vec<String>,
+    /// Of a run with an adapter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remarks: Option<Remarks>,
     /// Faults that were announced and never came.
     pub never_came: Vec<String>,
     /// Faults that have tested nothing, with why; those that never came are among them.
@@ -147,7 +152,9 @@ impl Report {
     /// What the failure means.
     #[must_use]
     pub fn explanation(&self) -> Vec<String> {
-        explanation(&self.violations, &self.said)
+        let mut lines = explanation(&self.violations, &self.said);
+        lines.extend(self.remarks.iter().flat_map(Remarks::lines));
+        lines
     }
 }
 
@@ -226,6 +233,7 @@ impl Report {
             steps: Vec::new(),
             traffic: None,
             violations: Vec::new(),
+            remarks: None,
             said: Vec::new(),
             never_came: Vec::new(),
             untested: Vec::new(),

@@ -36,6 +36,12 @@ impl Target {
     /// Who that is in this look; `None` when there is nobody.
     #[must_use]
     pub fn find(self, look: &Observation) -> Option<Victim> {
+        if let Self::Ordinal(nth) = self
+            && look.pods.iter().any(|pod| pod.ordinal().is_none())
+        {
+            // Generated names have no number: the oldest pod is the first.
+            return look.pods.get(nth as usize).map(victim);
+        }
         let leader = leader(look);
         let found = look.pods.iter().find(|pod| match (self, &pod.member) {
             (Self::Ordinal(ordinal), _) => pod.ordinal() == Some(ordinal),

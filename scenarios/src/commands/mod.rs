@@ -3,6 +3,9 @@
 //! Owns: what each command does, from its options to its exit code.
 //! Always holds: input that cannot be understood ends with exit code 64 before anything runs.
 
+mod adapter;
+mod any_operator;
+mod card;
 mod ci;
 mod compare;
 mod determinism;
@@ -82,6 +85,8 @@ pub fn execute(cli: Cli) -> ExitCode {
         Command::CheckDeterminism(options) => determinism::check(&options),
         Command::Fuzz(options) => fuzz::fuzz(&options),
         Command::Ci(options) => ci::ci(&options),
+        Command::Card(options) => card::card(&options),
+        Command::Adapter(options) => adapter::try_out(&options),
         Command::Shrink(options) => shrink::run(&options),
         Command::Sweep(options) => sweep::run(&options),
         Command::Planted(options) => planted::run(&options),

@@ -43,7 +43,7 @@ impl Recording {
     }
 
     pub(super) fn report(&mut self, subject: Subject, ran: Ran, wall: Duration) -> Report {
-        let Outcome { verdict, reason, traffic, violations, said, untested, took, .. } =
+        let Outcome { verdict, reason, traffic, violations, said, remarks, untested, took, .. } =
             ran.outcome;
         let never_came = untested.iter().filter(|it| it.never_came());
         Report {
@@ -55,6 +55,7 @@ impl Recording {
             traffic,
             violations,
             said,
+            remarks,
             never_came: never_came.map(|it| it.fault.clone()).collect(),
             untested,
             took,

@@ -5,16 +5,20 @@
 //! that gives it again; a panic in a run is a verdict, not the end of the program.
 //! Deliberately does not know: worlds and outputs; it brings them together.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+};
 
 use simulator::determinism::wall_time;
 
 use super::{
-    CommandFailed,
+    CommandFailed, any_operator,
     outputs::{Outputs, write},
     recording::Recording,
 };
 use crate::{
+    adapter::Adapter,
     cli::Run,
     fuzz::panicked,
     library::{self, Entry},
@@ -24,7 +28,7 @@ use crate::{
     run::{Event, Ran, Request, WorldKind},
     scenario::Scenario,
     show::{Show, corpus, human::Human, json},
-    worlds::{self, Entered, Ground},
+    worlds::Ground,
 };
 
 pub(super) fn run(options: &Run) -> Result<Verdict, CommandFailed> {
@@ -45,15 +49,14 @@ pub(super) fn publish(options: &Run, reports: &[Report]) -> Result<Verdict, Comm
 
 /// Runs everything that the options ask for.
 pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
-    let entries = entries(options)?;
+    let mut entries = entries(options)?;
     check(options)?;
+    let adapter = any_operator::of_run(options)?;
+    let not_offered = any_operator::keep_offered(adapter.as_deref(), &mut entries)?;
     let runs = share(options, plan(options, &entries)?);
     let mut outputs = Outputs::begin(options, runs.len() > 1)?;
-    let ground = match worlds::enter(options.world, options.etcd.as_deref(), &options.kube) {
-        Ok(Entered::Here(ground)) => ground,
-        Ok(Entered::Elsewhere(code)) => return Err(CommandFailed::EndedElsewhere(code)),
-        Err(error) => return Err(CommandFailed::BadInput(error.to_string())),
-    };
+    let ground = any_operator::enter(options, adapter.as_ref())?;
+    not_offered.iter().for_each(|line| eprintln!("{line}"));
     let mut show: Box<dyn Show> = if options.json {
         Box::new(json::Quiet::default())
     } else {
@@ -61,7 +64,7 @@ pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
     };
     let mut reports = Vec::new();
     for planned in &runs {
-        let ran = one(options, &ground, planned, &mut *show)?;
+        let ran = one(options, &ground, adapter.as_ref(), planned, &mut *show)?;
         reports.push(ran.report);
         let page = |report: &Report| ran.recording.page(report, &ran.scenario);
         outputs.add(&reports, &ran.trace, page)?;
@@ -145,9 +148,13 @@ fn check(options: &Run) -> Result<(), CommandFailed> {
         "`--world process` runs one scenario at a time, once: real time is not told by a seed"
     } else if kube && options.trace.is_some() {
         "`--world kube` keeps no trace: the requests of a real cluster are not seen from outside"
-    } else if !kube && !options.kube.words().is_empty() {
+    } else if !kube && options.any.adapter.is_none() && !options.kube.words().is_empty() {
         let words = options.kube.words();
-        return Err(CommandFailed::BadInput(format!("error: {} is for `--world kube`", words[0])));
+        let or = if words[0] == "--operator" { ", or goes with --adapter" } else { "" };
+        return Err(CommandFailed::BadInput(format!(
+            "error: {} is for `--world kube`{or}",
+            words[0]
+        )));
     } else {
         return Ok(());
     };
@@ -166,11 +173,13 @@ struct Played {
 fn one(
     options: &Run,
     ground: &Ground,
+    adapter: Option<&Arc<Adapter>>,
     planned: &Planned<'_>,
     show: &mut dyn Show,
 ) -> Result<Played, CommandFailed> {
     let Planned { entry, seed, planted } = *planned;
-    let mut scenario = entry.scenario.clone();
+    let (mut scenario, left_out) =
+        any_operator::as_played(options, adapter.map(|it| &**it), &entry.scenario)?;
     let only = ground.etcd_version().map_err(|error| CommandFailed::Cannot(error.to_string()))?;
     if let Some(version) = options.etcd_version.or(only) {
         scenario.cluster.version = version;
@@ -180,6 +189,7 @@ fn one(
     let request = Request {
         keep_trace: options.trace.is_some(),
         planted,
+        adapter: adapter.cloned(),
         ..Request::new(scenario.clone(), seed)
     };
     let mut recording = Recording::default();
@@ -191,6 +201,9 @@ fn one(
         Ok(ran) => ran.map_err(|failed| CommandFailed::Cannot(failed.to_string()))?,
         Err(panic) => Ran::crashed(panicked(&*panic), recording.reached()),
     };
+    if let Some(remarks) = &mut ran.outcome.remarks {
+        remarks.left_out = left_out;
+    }
     let trace = std::mem::take(&mut ran.trace);
     let report = recording.report(subject, ran, wall);
     let report = if options.strict { report.strictly() } else { report };
@@ -218,6 +231,7 @@ fn subject(options: &Run, planned: &Planned<'_>, etcd_version: &str) -> Subject 
         words.push("--strict".to_owned());
     }
     words.extend(options.kube.words());
+    words.extend(options.any.words());
     Subject {
         scenario: entry.name.clone(),
         world: options.world.name().to_owned(),

@@ -41,9 +41,10 @@ impl Storm {
     /// The leader hands over to the voter with the next higher ID.
     async fn move_leader(&self) -> Option<()> {
         let (kube, namespace, cluster) = (self.world.kube(), &self.namespace, &self.cluster);
-        let (_, way) = status::read(kube.clone(), namespace, cluster).await.ok()??;
+        let (_, way) =
+            status::read(kube.clone(), namespace, cluster, self.world.adapter()).await.ok()??;
         let way = way?;
-        for (_, address) in pods::read(kube, namespace, cluster).await.ok()? {
+        for (_, address) in pods::read(kube, namespace, cluster, self.world.adapter()).await.ok()? {
             let Some(address) = address else { continue };
             let Ok(mut client) = self.keys.dial(&way, &address, CLIENT_PORT).await else {
                 continue;

@@ -73,7 +73,9 @@ pub(super) static ROWS: &[Row] = &[
 /// Closes the node and evicts the cluster's pods on it.
 async fn drain(it: &Strike) -> Done {
     close(it).await?;
-    for (pod, _) in pods::read(it.world.kube(), &it.namespace, &it.cluster).await? {
+    for (pod, _) in
+        pods::read(it.world.kube(), &it.namespace, &it.cluster, it.world.adapter()).await?
+    {
         if pod.node == it.victim.node {
             evict(it.world.kube(), &it.namespace, &pod.name).await?;
         }

@@ -69,6 +69,9 @@ pub(super) static ROWS: &[Row] = &[
 ];
 
 fn run_beside(it: &Strike, wire: Option<Arc<dyn Wire>>) -> Done {
+    if let Some(program) = it.world.program() {
+        return program.run_beside(it, wire.is_some());
+    }
     let kubernetes = it.kubernetes()?;
     let other = kubernetes.start_operator_on(operator_options(), wire);
     let other = other.map_err(|error| lacks(&format!(": {error}")))?;

@@ -3,6 +3,7 @@
 //! Owns: a cluster's resource, pods and volume claims, and the way to its members.
 //! Always holds: nothing here comes from the operator's code.
 
+mod adapted;
 pub(crate) mod claims;
 mod keys;
 pub(crate) mod pods;

@@ -2,14 +2,14 @@
 //!
 //! Owns: which pods count as the cluster's, and what of them matters.
 //! Always holds: a pod belongs by its name, `CLUSTER-ORDINAL`, not by labels that an operator may
-//! forget.
+//! forget; unless an adapter says which do.
 
 use chaos::observation::Pod;
 use k8s_openapi::api::core::v1 as core;
 use kube::{Api, Client, api::ListParams};
 
 use super::failed;
-use crate::world::WorldFailed;
+use crate::{adapter::Adapter, world::WorldFailed};
 
 /// A pod and the address to ask its member at.
 pub(crate) type Addressed = (Pod, Option<String>);
@@ -18,6 +18,7 @@ pub(crate) async fn read(
     kube: Client,
     namespace: &str,
     cluster: &str,
+    adapter: Option<&Adapter>,
 ) -> Result<Vec<Addressed>, WorldFailed> {
     let api: Api<core::Pod> = Api::namespaced(kube, namespace);
     let found = api.list(&ListParams::default()).await;
@@ -25,24 +26,25 @@ pub(crate) async fn read(
     let claims: Api<core::PersistentVolumeClaim> = Api::namespaced(api.into_client(), namespace);
     let claims = claims.list(&ListParams::default()).await;
     let claims = claims.map_err(|error| failed("list the volume claims", error))?;
-    Ok(of(cluster, &found.items, &claims.items))
+    Ok(of(cluster, &found.items, &claims.items, adapter))
 }
 
-/// The pods of the cluster among all, in the order of their numbers.
+/// The pods of the cluster among all, in the order of their numbers, or else the oldest first.
 pub(crate) fn of(
     cluster: &str,
     found: &[core::Pod],
     claims: &[core::PersistentVolumeClaim],
+    adapter: Option<&Adapter>,
 ) -> Vec<Addressed> {
     let mut pods: Vec<Addressed> = found
         .iter()
-        .filter(|pod| {
-            let name = pod.metadata.name.as_deref().unwrap_or_default();
-            ordinal(name, cluster).is_some()
+        .filter(|pod| match adapter {
+            Some(it) => it.pods.selects(&serde_json::to_value(pod).unwrap_or_default(), cluster),
+            None => ordinal(pod.metadata.name.as_deref().unwrap_or_default(), cluster).is_some(),
         })
         .map(|pod| read_one(pod, claims))
         .collect();
-    pods.sort_by_key(|(pod, _)| ordinal(&pod.name, cluster));
+    pods.sort_by_key(|(pod, _)| (ordinal(&pod.name, cluster), pod.created));
     pods
 }
 

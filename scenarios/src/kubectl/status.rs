@@ -1,24 +1,22 @@
 //! An EtcdCluster as everybody can read it.
 //!
-//! Owns: its group, version and kind, and which fields are read.
+//! Owns: which fields of ours are read.
 //! Always holds: a field that is not there is read as "not said yet".
 
 use chaos::observation::{Condition, Resource};
-use kube::{
-    Api, Client, ResourceExt,
-    api::{ApiResource, DynamicObject, GroupVersionKind},
-};
+use kube::{Api, Client, ResourceExt, api::DynamicObject};
 use operator::identity::MAINTENANCE_ANNOTATION;
 use serde_json::Value;
 
-use super::failed;
-use crate::world::WorldFailed;
+use super::{adapted, failed};
+use crate::{
+    adapter::{Adapter, resource_of},
+    world::WorldFailed,
+};
 
 /// The EtcdClusters of a namespace.
-pub(crate) fn api(kube: Client, namespace: &str) -> Api<DynamicObject> {
-    let kind = GroupVersionKind::gvk("etcd.etcd.io", "v1alpha1", "EtcdCluster");
-    let resource = ApiResource::from_gvk_with_plural(&kind, "etcdclusters");
-    Api::namespaced_with(kube, namespace, &resource)
+pub(crate) fn api(kube: Client, namespace: &str, adapter: Option<&Adapter>) -> Api<DynamicObject> {
+    Api::namespaced_with(kube, namespace, &resource_of(adapter))
 }
 
 /// The resource, and the endpoint that its status tells to clients.
@@ -27,6 +25,7 @@ pub(crate) type Found = (Resource, Option<WayIn>);
 /// Where the status sends clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WayIn {
+    /// Empty where clients go to the pods themselves.
     pub(crate) host: String,
     pub(crate) port: u16,
     /// The Secret with which they connect, if that is over TLS.
@@ -37,14 +36,23 @@ pub(crate) async fn read(
     kube: Client,
     namespace: &str,
     name: &str,
+    adapter: Option<&Adapter>,
 ) -> Result<Option<Found>, WorldFailed> {
-    let found = api(kube, namespace).get_opt(name).await;
+    let found = api(kube, namespace, adapter).get_opt(name).await;
     let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
-    Ok(found.as_ref().map(self::found))
+    Ok(found.as_ref().map(|object| self::found(object, adapter)))
 }
 
-pub(crate) fn found(object: &DynamicObject) -> Found {
-    (resource(object), endpoint(&object.data))
+pub(crate) fn found(object: &DynamicObject, adapter: Option<&Adapter>) -> Found {
+    let Some(adapter) = adapter else {
+        return (resource(object), endpoint(&object.data));
+    };
+    let named = |text: &String| text.replace("${name}", &object.name_any());
+    let namespace = object.namespace().unwrap_or_default();
+    let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
+    let secret = adapter.secret.as_ref().map(named);
+    let way = WayIn { host: host.unwrap_or_default(), port: 2379, secret };
+    (adapted::resource(adapter, object, resource(object)), Some(way))
 }
 
 fn resource(object: &DynamicObject) -> Resource {

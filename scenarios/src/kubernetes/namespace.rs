@@ -15,6 +15,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::{
+    adapter::Adapter,
     kubectl::{chain, cluster_api},
     world::CannotBegin,
 };
@@ -63,13 +64,17 @@ impl RunNamespace {
     ///
     /// # Errors
     /// Says what could not be taken down, and how to do it by hand.
-    pub(crate) async fn leave(&self, cluster: &str) -> Result<(), String> {
+    pub(crate) async fn leave(
+        &self,
+        cluster: &str,
+        adapter: Option<&Adapter>,
+    ) -> Result<(), String> {
         let by_hand = if self.ours {
             format!("kubectl delete namespace {}", self.name)
         } else {
             format!("kubectl delete -n {} etcdcluster {cluster}", self.name)
         };
-        let why = match timeout(LEAVING, self.take_down(cluster)).await {
+        let why = match timeout(LEAVING, self.take_down(cluster, adapter)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => chain(&error),
             Err(_) => format!("it is not gone after {} s", LEAVING.as_secs()),
@@ -77,7 +82,7 @@ impl RunNamespace {
         Err(format!("failed to clean up: {why}; by hand: `{by_hand}`"))
     }
 
-    async fn take_down(&self, cluster: &str) -> Result<(), kube::Error> {
+    async fn take_down(&self, cluster: &str, adapter: Option<&Adapter>) -> Result<(), kube::Error> {
         if self.ours {
             let namespaces: Api<Namespace> = Api::all(self.kube.clone());
             gone(namespaces.delete(&self.name, &DeleteParams::default()).await)?;
@@ -86,7 +91,7 @@ impl RunNamespace {
             }
             return Ok(());
         }
-        let clusters = cluster_api(self.kube.clone(), &self.name);
+        let clusters = cluster_api(self.kube.clone(), &self.name, adapter);
         let foreground = DeleteParams {
             propagation_policy: Some(PropagationPolicy::Foreground),
             ..DeleteParams::default()

@@ -30,8 +30,9 @@ pub struct KubeOptions {
     #[arg(long)]
     pub keep: bool,
     /// Who looks after the cluster: `deployed` (an operator that runs there already), `in-process`
-    /// (this build's, from here), or the path of an operator program to run from here.
-    #[arg(long, value_name = "deployed|in-process|PATH", default_value_t)]
+    /// (this build's, from here), or the path of an operator program to run from here. With --adapter,
+    /// in the worlds `serve` and `process`: a line for `sh` that runs the operator.
+    #[arg(long, value_name = "deployed|in-process|PATH|COMMAND", default_value_t)]
     pub operator: OperatorChoice,
     /// Image of etcd without its tag, in place of the default; the tag is `v` and the version.
     #[arg(long, value_name = "REPOSITORY")]

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use simulator::clock::Clock;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::{kubectl, world::WorldFailed};
+use crate::{adapter::Adapter, kubectl, world::WorldFailed};
 
 /// Time between two samples.
 const EVERY: Duration = Duration::from_millis(200);
@@ -49,10 +49,20 @@ impl Drop for Sampler {
 }
 
 impl Sampler {
-    pub(crate) fn start(kube: Client, namespace: &str, cluster: &str, clock: Clock) -> Self {
+    pub(crate) fn start(
+        kube: Client,
+        namespace: &str,
+        cluster: &str,
+        clock: Clock,
+        adapter: Option<Arc<Adapter>>,
+    ) -> Self {
         let found = Arc::default();
-        let sampling =
-            sample((kube, namespace.to_owned(), cluster.to_owned()), clock, Arc::clone(&found));
+        let sampling = sample(
+            (kube, namespace.to_owned(), cluster.to_owned()),
+            clock,
+            adapter,
+            Arc::clone(&found),
+        );
         Self { found, task: tokio::spawn(sampling) }
     }
 
@@ -65,6 +75,7 @@ impl Sampler {
 async fn sample(
     (kube, namespace, cluster): (Client, String, String),
     clock: Clock,
+    adapter: Option<Arc<Adapter>>,
     found: Arc<Mutex<Found>>,
 ) {
     let mut judge = Judge::default();
@@ -72,7 +83,7 @@ async fn sample(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let read = timeout(DEADLINE, read(&kube, &namespace, &cluster)).await;
+        let read = timeout(DEADLINE, read(&kube, &namespace, &cluster, adapter.as_deref())).await;
         let look =
             read.ok().and_then(Result::ok).map(|look| Observation { at: clock.elapsed(), ..look });
         let mut found = found.lock();
@@ -80,9 +91,14 @@ async fn sample(
     }
 }
 
-async fn read(kube: &Client, namespace: &str, cluster: &str) -> Result<Observation, WorldFailed> {
-    let resource = kubectl::status::read(kube.clone(), namespace, cluster).await?;
-    let pods = kubectl::pods::read(kube.clone(), namespace, cluster).await?;
+async fn read(
+    kube: &Client,
+    namespace: &str,
+    cluster: &str,
+    adapter: Option<&Adapter>,
+) -> Result<Observation, WorldFailed> {
+    let resource = kubectl::status::read(kube.clone(), namespace, cluster, adapter).await?;
+    let pods = kubectl::pods::read(kube.clone(), namespace, cluster, adapter).await?;
     Ok(Observation {
         at: Duration::ZERO,
         resource: resource.map(|(resource, _)| resource),

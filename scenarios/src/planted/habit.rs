@@ -131,7 +131,7 @@ async fn act(operator: &Operator, namespace: &str, seen: &Seen, slip: &Slip) -> 
         Slip::AdoptBackup(backup) => adopt(&backups(kube, namespace), &seen.cluster, backup).await,
         Slip::GiveWord(key, value) => {
             let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
-            let (clusters, params) = (cluster_api(kube, namespace), PatchParams::default());
+            let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
             let patched = clusters.patch(name(&seen.cluster), &params, &patch).await;
             patched.ok().map(drop)
         }
@@ -231,7 +231,7 @@ where
 }
 
 async fn make_anew(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {
-    let api = cluster_api(kube, namespace);
+    let api = cluster_api(kube, namespace, None);
     let anew = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
         "metadata": {"name": name(cluster), "namespace": namespace}, "spec": cluster["spec"]});
     let anew: DynamicObject = serde_json::from_value(anew).ok()?;

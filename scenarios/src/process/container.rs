@@ -19,7 +19,7 @@ use std::{
 use nix::{
     sched::{CloneFlags, setns, unshare},
     sys::{
-        signal::{Signal, kill},
+        signal::{Signal, kill, killpg},
         wait::{Id, WaitPidFlag, waitid},
     },
     unistd::{Pid, chdir, chroot, sethostname},
@@ -63,30 +63,11 @@ impl Launch {
         on_line: impl Fn(&str) + Send + 'static,
         on_exit: impl FnOnce(i32) + Send + 'static,
     ) -> io::Result<Process> {
-        let (output, input) = io::pipe()?;
-        let nothing = File::open("/dev/null")?;
-        let command =
-            move || self.spawn_inside(nothing.into(), input.try_clone()?.into(), input.into());
-        // The namespaces of a thread are those of its children. This thread's only purpose is to
-        // have them; it ends as soon as the process is there.
-        let started = thread::Builder::new().name("container".into()).spawn(command)?;
-        let child = started.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-        let pid = Pid::from_raw(child.id().cast_signed());
-        let process =
-            Process(Arc::new(Mutex::new(State { pid: Some(pid), lines: VecDeque::new() })));
-        process.watch(child, pid, (output, on_line), on_exit)?;
-        Ok(process)
+        Process::start(|streams| self.spawn_inside(streams), on_line, on_exit)
     }
 
-    fn spawn_inside(self, stdin: Stdio, stdout: Stdio, stderr: Stdio) -> io::Result<Child> {
-        setns(&self.network, CloneFlags::CLONE_NEWNET)?;
-        unshare(
-            CloneFlags::CLONE_NEWNS
-                | CloneFlags::CLONE_NEWPID
-                | CloneFlags::CLONE_NEWUTS
-                | CloneFlags::CLONE_NEWIPC,
-        )?;
-        sethostname(&self.hostname)?;
+    fn spawn_inside(self, [stdin, stdout, stderr]: [Stdio; 3]) -> io::Result<Child> {
+        isolate(&self.network, &self.hostname)?;
         for bind in &self.binds {
             bind.mount_below(&self.root)?;
         }
@@ -105,8 +86,30 @@ impl Launch {
     }
 }
 
+/// A process that ends with whoever has this.
+pub(super) struct Owned(pub(super) Process);
+
+impl Drop for Owned {
+    fn drop(&mut self) {
+        self.0.signal(Signal::SIGKILL);
+    }
+}
+
+/// Gives the children of this thread the namespaces of a container on this network.
+pub(super) fn isolate(network: &OwnedFd, hostname: &str) -> io::Result<()> {
+    setns(network, CloneFlags::CLONE_NEWNET)?;
+    unshare(
+        CloneFlags::CLONE_NEWNS
+            | CloneFlags::CLONE_NEWPID
+            | CloneFlags::CLONE_NEWUTS
+            | CloneFlags::CLONE_NEWIPC,
+    )?;
+    sethostname(hostname)?;
+    Ok(())
+}
+
 /// Where a program is, looked for and missed as a container runtime does.
-fn program(name: &str, search: &str) -> io::Result<PathBuf> {
+pub(super) fn program(name: &str, search: &str) -> io::Result<PathBuf> {
     let (mut places, missing): (Vec<_>, _) = if name.contains('/') {
         (vec![PathBuf::from(name)], format!("stat {name}: no such file or directory"))
     } else {
@@ -120,6 +123,32 @@ fn program(name: &str, search: &str) -> io::Result<PathBuf> {
 }
 
 impl Process {
+    /// Watches what `spawn` starts with these standard streams; see [`Launch::start`].
+    pub(super) fn start(
+        spawn: impl FnOnce([Stdio; 3]) -> io::Result<Child> + Send + 'static,
+        on_line: impl Fn(&str) + Send + 'static,
+        on_exit: impl FnOnce(i32) + Send + 'static,
+    ) -> io::Result<Self> {
+        let (output, input) = io::pipe()?;
+        let streams = [File::open("/dev/null")?.into(), input.try_clone()?.into(), input.into()];
+        // The namespaces of a thread are those of its children. This thread's only purpose is to
+        // have them; it ends as soon as the process is there.
+        let started = thread::Builder::new().name("container".into()).spawn(|| spawn(streams))?;
+        let child = started.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        let pid = Pid::from_raw(child.id().cast_signed());
+        let process = Self(Arc::new(Mutex::new(State { pid: Some(pid), lines: VecDeque::new() })));
+        process.watch(child, pid, (output, on_line), on_exit)?;
+        Ok(process)
+    }
+
+    /// Sends a signal to the group that it leads.
+    pub(super) fn signal_group(&self, signal: Signal) {
+        if let Some(pid) = self.0.lock().pid {
+            // Nobody may be left in it.
+            let _ = killpg(pid, signal);
+        }
+    }
+
     /// Sends a signal, if the process has not ended yet.
     pub(super) fn signal(&self, signal: Signal) {
         if let Some(pid) = self.0.lock().pid {

@@ -19,7 +19,7 @@ use hickory_proto::{
 use parking_lot::Mutex;
 use simulator::net::Resolve;
 
-const PORT: u16 = 53;
+pub(super) const PORT: u16 = 53;
 
 /// As CoreDNS's `kubernetes` plugin answers by default.
 const TTL_SECONDS: u32 = 5;
@@ -73,7 +73,7 @@ fn answer_all(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
 }
 
 /// The reply to one datagram; none for what is not a question.
-fn reply(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
+pub(super) fn reply(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
     let question = Message::from_vec(packet).ok()?;
     if question.metadata.message_type != MessageType::Query {
         return None;

@@ -122,6 +122,10 @@ fn resolve_like_a_pod(disk: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Where a pod of the namespace that scenarios take place in looks for short names.
+pub(super) const SEARCHED: [&str; 3] =
+    ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"];
+
 /// What the kubelet writes for `dnsPolicy: ClusterFirst`.
 pub(super) fn resolv_conf(search: &[&str]) -> String {
     format!("search {}\nnameserver {CLUSTER_DNS}\noptions ndots:5\n", search.join(" "))

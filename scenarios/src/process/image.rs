@@ -17,7 +17,7 @@ use super::{
 };
 
 /// Where the image has its program.
-const PROGRAM: &str = "/usr/local/bin/etcd";
+pub(super) const PROGRAM: &str = "/usr/local/bin/etcd";
 
 /// Where a container starts.
 pub(super) const WORKING_FOLDER: &str = "/var/lib/etcd/";

@@ -111,6 +111,19 @@ pub(super) fn add_pod(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
     Ok(PodNetwork { namespace, link, ip })
 }
 
+/// Makes a network in which all addresses of the cluster are its own, and has `listen` open sockets there.
+pub(super) fn add_dead_end<T: Send>(
+    listen: impl FnOnce() -> io::Result<T> + Send,
+) -> io::Result<(OwnedFd, T)> {
+    let namespace = new_namespace()?;
+    let sockets = in_namespace(Some(&namespace), async |netlink| {
+        up(&netlink, LOOPBACK).await?;
+        netlink.address().add(LOOPBACK, CLUSTER_DNS.into(), 8).execute().await?;
+        Ok(listen())
+    })??;
+    Ok((namespace, sockets))
+}
+
 /// Drops every packet from one pod to another, silently, in this direction only.
 pub(super) fn cut(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
     in_namespace(None, async |netlink| {

@@ -62,7 +62,7 @@ const SETTINGS: [(&str, &str, &str); 3] = [
 
 fn advice(setting: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
-        "\nreal etcd processes need a network of their own, and this system does not let this user make one",
+        "\nreal processes need a network of their own, and this system does not let this user make one",
     );
     let mut found = false;
     for (name, closed, open) in SETTINGS {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::{Violation, history::Summary};
 use simulator::kubernetes::api::Lives;
 
-use crate::report::{Effort, Untested, Verdict};
+use crate::report::{Effort, Remarks, Untested, Verdict};
 
 /// What the runner found; the rest of a report is known to whoever started the run.
 #[derive(Clone, Debug)]
@@ -18,6 +18,8 @@ pub struct Outcome {
     pub violations: Vec<Violation>,
     /// What the status and the events said, when it did not pass.
     pub said: Vec<String>,
+    /// Of a run with an adapter.
+    pub remarks: Option<Remarks>,
     /// How often which kind of fault hit in which situation.
     pub situations: BTreeMap<String, u64>,
     /// How often each object was created and deleted; empty where nobody counts.
@@ -50,6 +52,7 @@ impl Ran {
             reason: Some(reason),
             traffic: None,
             violations: Vec::new(),
+            remarks: None,
             said: Vec::new(),
             situations: BTreeMap::new(),
             object_counts: BTreeMap::new(),

@@ -5,6 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use clap::ValueEnum;
 
 use crate::{
+    adapter::Adapter,
     planted::Plant,
     scenario::{Cluster, Scenario, Step},
 };
@@ -18,6 +19,8 @@ pub enum WorldKind {
     Process,
     /// A real cluster: the one that the kubeconfig names.
     Kube,
+    /// Simulated Kubernetes and etcd in real time, around any operator's program.
+    Serve,
 }
 
 impl WorldKind {
@@ -28,6 +31,7 @@ impl WorldKind {
             Self::Sim => "sim",
             Self::Process => "process",
             Self::Kube => "kube",
+            Self::Serve => "serve",
         }
     }
 }
@@ -45,13 +49,15 @@ pub struct Request {
     pub planted: Option<&'static Plant>,
     /// What follows the scenario's last step on its cluster, if anything.
     pub soak: Option<Soak>,
+    /// How the operator is spoken to, where it is taken as anybody's.
+    pub adapter: Option<Arc<Adapter>>,
 }
 
 impl Request {
     /// A run of the scenario with nothing besides.
     #[must_use]
     pub fn new(scenario: Scenario, seed: u64) -> Self {
-        Self { scenario, seed, keep_trace: false, planted: None, soak: None }
+        Self { scenario, seed, keep_trace: false, planted: None, soak: None, adapter: None }
     }
 }
 

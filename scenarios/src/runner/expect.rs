@@ -218,6 +218,10 @@ impl Run<'_> {
                 };
                 let made = now.since(&before).kubernetes;
                 let rest = chaos::rest::check(&made, at - since);
+                if self.user.world.adapter().is_some() {
+                    self.noted.is_restless |= rest.is_err();
+                    return Ok(());
+                }
                 return rest.map_err(|what| changed(expectation, &what));
             }
             (self.tell)(Event::Waiting { at, missing: "nothing; it has to last".to_owned() });

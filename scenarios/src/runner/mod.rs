@@ -9,6 +9,7 @@ mod data;
 mod episodes;
 mod expect;
 mod faults;
+mod remarks;
 mod said;
 mod schedule;
 mod timeline;
@@ -88,6 +89,7 @@ pub async fn run_on(
         drills: 0,
         largest_database: 0,
         told: 0,
+        noted: remarks::Noted::default(),
         went_back: 0,
         situations: BTreeMap::new(),
         called: Calls::default(),
@@ -165,6 +167,7 @@ struct Run<'a> {
     largest_database: i64,
     /// The highest revision that clients of this cluster's data were told.
     told: i64,
+    noted: remarks::Noted,
     /// Those of them that took the place of what a cluster had.
     went_back: u32,
     situations: BTreeMap<String, u64>,
@@ -328,7 +331,7 @@ impl Run<'_> {
     /// Looks once, and judges what is seen.
     async fn look(&mut self) -> Result<(), Stopped> {
         if let Some(reason) = self.user.world.crashed() {
-            return Err(Stopped { verdict: Verdict::Crash, reason });
+            self.operator_has_ended(reason)?;
         }
         let mut look = self.patiently(async |user, cluster| user.look(cluster).await).await?;
         look.deleted = self.deleted;
@@ -352,6 +355,7 @@ impl Run<'_> {
             self.mark(About::Violation, violation.to_string(), None);
             self.note_at(look.at, format!("VIOLATION {violation}"));
         }
+        self.noted.see(&look);
         self.last = Some(look);
         Ok(())
     }
@@ -424,6 +428,7 @@ impl Run<'_> {
         self.situations.extend(self.user.situations());
         let has_failed = !violations.is_empty() || ended.is_err();
         let said = if has_failed { self.said().await } else { Vec::new() };
+        let remarks = self.remarks(&ended).await;
         let (verdict, reason) = match (violations.first(), ended) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),
@@ -435,6 +440,7 @@ impl Run<'_> {
             traffic: self.scenario.traffic.map(|_| self.summary),
             violations,
             said,
+            remarks,
             situations: self.situations,
             object_counts: self.user.object_counts(),
             untested,

@@ -65,17 +65,22 @@ impl Run<'_> {
         let conditions = amiss(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
         let mut said: Vec<String> = conditions.collect();
-        let warnings = tokio::select! {
-            biased;
-            warnings = self.user.warnings() => warnings.unwrap_or_default(),
-            () = self.user.pass(TELLS_EVENTS) => Vec::new(),
-        };
+        let warnings = self.warnings().await;
         let is_new = |(_, message): &&(String, String)| !said.iter().any(|it| it.contains(message));
         let new: Vec<_> = warnings.iter().rev().filter(is_new).take(EVENTS).collect();
         let new = new.into_iter().rev().map(|(about, why)| format!("warning: {about}: {why}"));
         let new: Vec<String> = new.collect();
         said.extend(new);
+        said.extend(self.last_words());
         said
+    }
+
+    pub(super) async fn warnings(&self) -> Vec<(String, String)> {
+        tokio::select! {
+            biased;
+            warnings = self.user.warnings() => warnings.unwrap_or_default(),
+            () = self.user.pass(TELLS_EVENTS) => Vec::new(),
+        }
     }
 }
 

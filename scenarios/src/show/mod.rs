@@ -4,6 +4,7 @@
 //! Always holds: what is shown is in the report; JSON is one document on standard output.
 
 pub mod campaign;
+pub mod card;
 pub mod corpus;
 pub mod human;
 pub mod index;

@@ -21,6 +21,9 @@ const BEFORE_RESTORE: &str = "etcd.etcd.io/before-restore";
 impl User {
     /// The EtcdBackups of a cluster.
     pub(super) async fn see_backups(&self, cluster: &str) -> Result<Vec<Backup>, WorldFailed> {
+        if self.world.adapter().is_some() {
+            return Ok(Vec::new());
+        }
         let objects = match self.stored_backups() {
             Some(objects) => objects,
             None => self.ask_for_backups().await?,

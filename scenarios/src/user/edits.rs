@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use super::{Cluster, User, failed};
 use crate::{
+    adapter::kind_of,
     kubectl::{claims, pods},
     world::{Done, WorldFailed},
 };
@@ -41,7 +42,8 @@ impl User {
         patch: Option<Value>,
     ) -> Done {
         let (doing, api) = (doing.to_string(), api(self.world.kube(), &self.namespace, kind));
-        for name in owned(&api, &cluster.name, &doing).await? {
+        let owner = (kind_of(self.world.adapter()).1, cluster.name.as_str());
+        for name in owned(&api, owner, &doing).await? {
             let edited = match &patch {
                 Some(patch) => {
                     let params = PatchParams::default();
@@ -65,7 +67,7 @@ impl User {
     /// Those that the cluster's pods use, whoever owns them.
     pub(crate) async fn delete_claims(&self, cluster: &str) -> Done {
         let (kube, namespace) = (self.world.kube(), self.namespace.as_str());
-        for (pod, _) in pods::read(kube.clone(), namespace, cluster).await? {
+        for (pod, _) in pods::read(kube.clone(), namespace, cluster, self.world.adapter()).await? {
             claims::delete(kube.clone(), namespace, &pod.name).await?;
         }
         Ok(())
@@ -82,7 +84,7 @@ pub(super) fn api(kube: Client, namespace: &str, kind: Kind) -> Api<DynamicObjec
 /// Names of the objects whose owner is the cluster.
 async fn owned(
     api: &Api<DynamicObject>,
-    cluster: &str,
+    (kind, cluster): (&str, &str),
     doing: &str,
 ) -> Result<Vec<String>, WorldFailed> {
     let found = api.list(&ListParams::default()).await;
@@ -92,7 +94,7 @@ async fn owned(
         .into_iter()
         .filter(|object| {
             let mut owners = object.metadata.owner_references.iter().flatten();
-            owners.any(|owner| owner.kind == "EtcdCluster" && owner.name == cluster)
+            owners.any(|owner| owner.kind == kind && owner.name == cluster)
         })
         .filter_map(|object| object.metadata.name)
         .collect();

@@ -72,10 +72,10 @@ impl User {
             return Ok(Vec::new());
         }
         if let Some(stored) = self.stored(NAME) {
-            let (_, pods): Told = self.remembered_elsewhere.lock().read(stored, NAME)?;
+            let (_, pods): Told = self.remembered_elsewhere.lock().read(stored, NAME, None)?;
             return Ok(pods);
         }
-        pods::read(self.world.kube(), &self.namespace, NAME).await
+        pods::read(self.world.kube(), &self.namespace, NAME, None).await
     }
 
     fn host(&self) -> String {

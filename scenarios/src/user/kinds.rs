@@ -5,17 +5,19 @@
 //! Deliberately does not know: whose objects they are; that is told from what was there before.
 
 use kube::{
-    Api, Client, Error, ResourceExt,
+    Api, Error, ResourceExt,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 
 use super::failed;
-use crate::world::WorldFailed;
+use crate::{
+    adapter::resource_of,
+    world::{World, WorldFailed},
+};
 
 /// Group, version, kind, plural, whether it is in a namespace. Events and endpoints are not among
 /// them: the former stay for an hour by design, the latter follow their Service.
-const KINDS: [(&str, &str, &str, &str, bool); 13] = [
-    ("etcd.etcd.io", "v1alpha1", "EtcdCluster", "etcdclusters", true),
+const KINDS: [(&str, &str, &str, &str, bool); 12] = [
     ("apps", "v1", "StatefulSet", "statefulsets", true),
     ("apps", "v1", "ControllerRevision", "controllerrevisions", true),
     ("", "v1", "Pod", "pods", true),
@@ -55,9 +57,14 @@ impl Object {
     }
 }
 
-pub(super) async fn everything(kube: &Client, namespace: &str) -> Result<Vec<Object>, WorldFailed> {
+pub(super) async fn everything(
+    world: &dyn World,
+    namespace: &str,
+) -> Result<Vec<Object>, WorldFailed> {
     let mut objects = Vec::new();
-    for (group, version, kind, plural, namespaced) in KINDS {
+    let (kube, own) = (world.kube(), resource_of(world.adapter()));
+    let clusters = (&*own.group, &*own.version, &*own.kind, &*own.plural, true);
+    for (group, version, kind, plural, namespaced) in [clusters].into_iter().chain(KINDS) {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
         let api: Api<DynamicObject> = if namespaced {

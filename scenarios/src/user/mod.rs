@@ -5,6 +5,7 @@
 //! one by one (or looked at, see [`sight`]), so that what it reports is an independent opinion.
 //! Deliberately does not know: where its connections lead, and how faults are done; it gets a [`World`].
 
+mod adapted;
 mod backups;
 mod backups_seen;
 mod cluster;
@@ -88,7 +89,7 @@ impl User {
     /// # Errors
     /// When the API server cannot be asked.
     pub async fn new(world: Arc<dyn World>, namespace: &str) -> Result<Self, WorldFailed> {
-        let found = kinds::everything(&world.kube(), namespace).await?;
+        let found = kinds::everything(&*world, namespace).await?;
         Ok(Self {
             namespace: namespace.to_owned(),
             image: None,
@@ -137,6 +138,7 @@ impl User {
         if is_first {
             pods.extend(self.read_elsewhere().await?);
         }
+        let addresses: Vec<_> = pods.iter().map(|(_, address)| address.clone()).collect();
         let mut pods = self.ask(pods).await;
         let others = pods.split_off(own);
         let mut forbidden_acts =
@@ -160,6 +162,9 @@ impl User {
             went_back: 0,
             backups: self.see_backups(cluster).await?,
         };
+        if self.world.adapter().is_some() {
+            return Ok(adapted::seen(seen, endpoint, &addresses));
+        }
         Ok((seen, endpoint))
     }
 
@@ -168,20 +173,24 @@ impl User {
         let Some(cluster) = self.looked_at.lock().clone() else {
             return Ok(());
         };
-        let (found, _) = self.read(&cluster).await?;
-        if let Some((_, Some(way))) = found {
+        let way = match self.world.adapter() {
+            Some(_) => self.see(&cluster, true).await?.1,
+            None => self.read(&cluster).await?.0.and_then(|(_, way)| way),
+        };
+        if let Some(way) = way {
             self.endpoint.tell(Some(way));
         }
         Ok(())
     }
 
     async fn read(&self, cluster: &str) -> Result<Told, WorldFailed> {
+        let adapter = self.world.adapter();
         if let Some(stored) = self.stored(cluster) {
-            return self.remembered.lock().read(stored, cluster);
+            return self.remembered.lock().read(stored, cluster, adapter);
         }
         let kube = self.world.kube();
-        let found = status::read(kube.clone(), &self.namespace, cluster).await?;
-        let pods = pods::read(kube, &self.namespace, cluster).await?;
+        let found = status::read(kube.clone(), &self.namespace, cluster, adapter).await?;
+        let pods = pods::read(kube, &self.namespace, cluster, adapter).await?;
         Ok((found, pods))
     }
 

@@ -8,7 +8,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{Cluster, User, Volumes};
+use super::{Cluster, User, Volumes, adapted};
 use crate::{
     kubectl::{cluster_api, failed},
     world::{Done, WorldFailed},
@@ -68,7 +68,12 @@ impl User {
     }
 
     async fn patch(&self, name: &str, spec: Value, doing: &str) -> Done {
-        let patch = Patch::Merge(json!({"spec": spec}));
+        let patch = Patch::Merge(match self.world.adapter() {
+            Some(adapter) => adapted::patch(adapter, name, &spec).ok_or_else(|| {
+                WorldFailed::CannotDo { world: self.world.name(), what: doing.to_owned() }
+            })?,
+            None => json!({"spec": spec}),
+        });
         let patched = self.clusters().patch(name, &PatchParams::default(), &patch).await;
         patched.map(drop).map_err(|error| failed(doing, error))
     }
@@ -81,7 +86,7 @@ impl User {
     }
 
     pub(super) fn clusters(&self) -> Api<DynamicObject> {
-        cluster_api(self.world.kube(), &self.namespace)
+        cluster_api(self.world.kube(), &self.namespace, self.world.adapter())
     }
 
     /// What a user has in a file. It states what users state, which is more than has no default.
@@ -108,6 +113,9 @@ impl User {
         }
         if let Some(image) = &self.image {
             resource["spec"]["image"] = json!(image);
+        }
+        if let Some(adapter) = self.world.adapter() {
+            resource = adapted::manifest(adapter, &resource, self.image());
         }
         serde_json::from_value(resource).map_err(|error| failed("write the EtcdCluster", error))
     }

@@ -55,6 +55,11 @@ impl User {
         self.faults.mend_everything().await
     }
 
+    /// Whether a fault keeps the operator from its work, or did a moment ago.
+    pub(crate) fn hinders_the_operator(&self) -> bool {
+        self.faults.hinder_the_operator()
+    }
+
     /// Looks at the cluster. Members that do not answer are no error.
     pub(crate) async fn look(&self, cluster: &Cluster) -> Result<Observation, WorldFailed> {
         let (mut seen, endpoint) = self.see(&cluster.name, true).await?;
@@ -74,8 +79,7 @@ impl User {
         let mut left = Leftovers::default();
         let beside = beside(&cluster.name);
         let own: Vec<String> = self.own.lock().iter().map(own::Made::identity).collect();
-        let kube = self.world.kube();
-        for object in kinds::everything(&kube, &self.namespace).await? {
+        for object in kinds::everything(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)
                 || object.is_of(&beside)

@@ -20,6 +20,7 @@ use simulator::{
 
 use super::{Told, User, failed};
 use crate::{
+    adapter::{Adapter, kind_of},
     kubectl::{Addressed, pods, status},
     world::{NAMESPACE, WorldFailed},
 };
@@ -39,7 +40,8 @@ impl User {
     /// The objects of a cluster as the API server has them at this moment; `None` where one has to ask for them.
     pub(super) fn stored(&self, cluster: &str) -> Option<Stored> {
         self.world.kubernetes()?.with_api(|api| {
-            let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster")?;
+            let (api_version, kind) = kind_of(self.world.adapter());
+            let kind = api.resource_of_kind(api_version, kind)?;
             Some(Stored {
                 cluster: api.get(&kind, NAMESPACE, cluster),
                 pods: api.list(&PODS, Some(NAMESPACE)),
@@ -68,19 +70,24 @@ pub(super) struct Remembered(Option<(Stored, Told)>);
 
 impl Remembered {
     /// Reads the objects of the cluster, unless they are those that were read last.
-    pub(super) fn read(&mut self, stored: Stored, cluster: &str) -> Result<Told, WorldFailed> {
+    pub(super) fn read(
+        &mut self,
+        stored: Stored,
+        cluster: &str,
+        adapter: Option<&Adapter>,
+    ) -> Result<Told, WorldFailed> {
         if let Some((before, told)) = &self.0
             && before.is_same(&stored)
         {
             return Ok(told.clone());
         }
-        let told = read(&stored, cluster)?;
+        let told = read(&stored, cluster, adapter)?;
         self.0 = Some((stored, told.clone()));
         Ok(told)
     }
 }
 
-fn read(stored: &Stored, cluster: &str) -> Result<Told, WorldFailed> {
+fn read(stored: &Stored, cluster: &str, adapter: Option<&Adapter>) -> Result<Told, WorldFailed> {
     let object = stored.cluster.as_deref().map(DynamicObject::deserialize);
     let object = object.transpose();
     let object = object.map_err(|error| failed("read the EtcdCluster", error))?;
@@ -88,7 +95,10 @@ fn read(stored: &Stored, cluster: &str) -> Result<Told, WorldFailed> {
     let found = parsed.map_err(|error| failed("read the pods", error))?;
     let parsed: Result<Vec<core::PersistentVolumeClaim>, _> = parse(&stored.claims);
     let claims = parsed.map_err(|error| failed("read the volume claims", error))?;
-    Ok((object.as_ref().map(status::found), pods::of(cluster, &found, &claims)))
+    Ok((
+        object.as_ref().map(|it| status::found(it, adapter)),
+        pods::of(cluster, &found, &claims, adapter),
+    ))
 }
 
 fn parse<'a, T: Deserialize<'a>>(objects: &'a [Arc<Value>]) -> Result<Vec<T>, serde_json::Error> {
@@ -236,11 +246,11 @@ mod tests {
         };
         let ready = |told: Told| told.0.map(|(resource, _)| resource.ready);
         let (mut remembered, first) = (Remembered::default(), stored(1));
-        let read = remembered.read(first.clone(), "demo").expect("readable");
+        let read = remembered.read(first.clone(), "demo", None).expect("readable");
         assert_eq!(ready(read), Some(1));
-        let again = remembered.read(first, "demo").expect("readable");
+        let again = remembered.read(first, "demo", None).expect("readable");
         assert_eq!(ready(again), Some(1));
-        let changed = remembered.read(stored(2), "demo").expect("readable");
+        let changed = remembered.read(stored(2), "demo", None).expect("readable");
         assert_eq!(ready(changed), Some(2));
     }
 }

@@ -59,7 +59,7 @@ impl User {
     /// Annotates all pods of members, as `kubectl annotate pod -l` does.
     pub(crate) async fn have_restarted(&self, cluster: &str) -> Done {
         let (kube, doing) = (self.world.kube(), "annotate the members' pods");
-        let found = pods::read(kube.clone(), &self.namespace, cluster).await?;
+        let found = pods::read(kube.clone(), &self.namespace, cluster, None).await?;
         let api: Api<Pod> = Api::namespaced(kube, &self.namespace);
         let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
         for (pod, _) in found {

@@ -4,7 +4,10 @@
 //! Always holds: a call on a whole collection, or one that is only tried, is about no object.
 //! Deliberately does not know: what the call does to it.
 
-use simulator::world::Outgoing;
+use std::sync::Arc;
+
+use serde_json::Value;
+use simulator::{kubernetes::api::ApiServer, world::Outgoing};
 
 /// An object, as a path names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +28,11 @@ impl<'a> Aim<'a> {
             name: parts.next().filter(|name| !name.is_empty())?,
         };
         (!query.contains("dryRun=")).then_some(aim)
+    }
+
+    pub(super) fn object(self, api: &ApiServer) -> Option<Arc<Value>> {
+        let resource = api.resources().into_iter().find(|it| it.plural == self.plural)?;
+        api.get(&resource, self.namespace, self.name)
     }
 }
 

@@ -18,9 +18,13 @@ use simulator::{
     world::World,
 };
 
+use crate::adapter::{Adapter, kind_of};
+
 /// The objects of one cluster.
 pub(super) struct Objects {
     pub(super) cluster: Arc<Value>,
+    /// The size that its user wants.
+    wanted: Option<i64>,
     pub(super) pods: Vec<Arc<Value>>,
     pub(super) claims: Vec<Arc<Value>>,
     volumes: Vec<Arc<Value>>,
@@ -77,8 +81,26 @@ impl Objects {
             claims: its(api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)), name),
             volumes: its(api.list(&PERSISTENT_VOLUMES, None), claim_of),
             nodes: api.list(&NODES, None),
+            wanted: cluster["spec"]["size"].as_i64(),
             cluster,
         }
+    }
+
+    /// The objects of anybody's operator. It has one cluster, so all volumes are that one's.
+    pub(super) fn by(adapter: &Adapter, api: &ApiServer, namespace: &str) -> Option<Self> {
+        let (api_version, kind) = kind_of(Some(adapter));
+        let kind = api.resource_of_kind(api_version, kind)?;
+        let cluster = api.list(&kind, Some(namespace)).pop()?;
+        let mut pods = api.list(&PODS, Some(namespace));
+        pods.retain(|pod| adapter.pods.selects(pod, name(&cluster)));
+        Some(Self {
+            pods,
+            claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
+            volumes: api.list(&PERSISTENT_VOLUMES, None),
+            nodes: api.list(&NODES, None),
+            wanted: adapter.read.wanted.number(&cluster),
+            cluster,
+        })
     }
 
     /// Those of these claims whose volumes are thrown away when they go.
@@ -92,8 +114,7 @@ impl Objects {
 
     /// Who has the data at this moment.
     pub(super) fn holdings(&self, pods: &SimRuntime) -> Holdings {
-        let wanted = self.cluster["spec"]["size"].as_u64();
-        let wanted = wanted.and_then(|size| u32::try_from(size).ok());
+        let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let glances = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
             Some((is_going(pod), pods.glance(uid)?.1))

@@ -30,7 +30,7 @@ use self::{
     aim::Aim,
     holdings::{Objects, claims_of, is_going, name},
 };
-use crate::world::NAMESPACE;
+use crate::{adapter::Adapter, world::NAMESPACE};
 
 /// Stands on the operator's wire, and sees the world around it.
 pub struct Witness {
@@ -38,6 +38,7 @@ pub struct Witness {
     world: World,
     /// The pods, where they are in this process.
     pods: Option<SimRuntime>,
+    adapter: Option<Arc<Adapter>>,
     state: Mutex<State>,
 }
 
@@ -54,7 +55,20 @@ impl Witness {
     /// A witness of what passes this wire.
     #[must_use]
     pub fn on(wire: Arc<dyn Wire>, world: World, pods: Option<SimRuntime>) -> Self {
-        Self { wire, world, pods, state: Mutex::default() }
+        Self { wire, world, pods, adapter: None, state: Mutex::default() }
+    }
+
+    /// The same, of the operator that this adapter is for.
+    #[must_use]
+    pub fn through(self, adapter: Option<Arc<Adapter>>) -> Self {
+        Self { adapter, ..self }
+    }
+
+    fn around(&self, namespace: &str, object: &str) -> Option<Objects> {
+        self.world.with_api(|api| match &self.adapter {
+            Some(adapter) => Objects::by(adapter, api, namespace),
+            None => Objects::around(api, namespace, object),
+        })
     }
 
     /// What was done since this was asked last.
@@ -85,15 +99,17 @@ impl Witness {
         let (what, act, objects) = match call.to {
             Side::Etcd if call.name == "MemberRemove" => {
                 let member = removed(sent)?;
-                let objects = holdings::of_member(&self.world, pods, NAMESPACE, member)?;
+                let objects = match self.adapter {
+                    Some(_) => self.around(NAMESPACE, "")?,
+                    None => holdings::of_member(&self.world, pods, NAMESPACE, member)?,
+                };
                 (format!("{member:x}"), Act::RemovesMember(member), objects)
             }
             Side::Etcd => return None,
             Side::Kubernetes if begins_anew(call, sent) => {
-                let aim = Aim::of(call)?;
-                let objects =
-                    self.world.with_api(|api| Objects::around(api, aim.namespace, aim.name))?;
-                (aim.name.to_owned(), Act::BeginsAnew, objects)
+                let (namespace, name) =
+                    Aim::of(call).map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
+                (name.to_owned(), Act::BeginsAnew, self.around(namespace, name)?)
             }
             Side::Kubernetes => {
                 let aim = Aim::of(call)?;
@@ -111,7 +127,7 @@ impl Witness {
 
     /// A change that costs nothing, where the user wants none.
     fn disturbance(&self, call: &Outgoing) -> Option<DestructiveCall> {
-        self.pods.as_ref().filter(|_| call.writes)?;
+        self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api(|api| wishes::against(api, call))?;
         let aim = Aim::of(call).map_or("", |aim| aim.name);
         Some(DestructiveCall {
@@ -126,6 +142,9 @@ impl Witness {
     fn touch(&self, call: &Outgoing) -> Option<DestructiveCall> {
         let aim = Aim::of(call).filter(|_| call.to == Side::Kubernetes)?;
         let stranger = self.world.with_api(|api| strangers::stranger(api, aim))?;
+        if self.adapter.is_some() && !strangers::is_made_by_the_user(&stranger) {
+            return None;
+        }
         let kind = stranger["kind"].as_str().unwrap_or(aim.plural);
         Some(DestructiveCall {
             at: self.world.clock().elapsed(),
@@ -137,7 +156,7 @@ impl Witness {
 
     /// The claims whose volumes go by a call, if any do.
     fn drops(&self, call: &str, aim: Aim<'_>, sent: &Bytes) -> Option<(BTreeSet<String>, Objects)> {
-        let around = || self.world.with_api(|api| Objects::around(api, aim.namespace, aim.name));
+        let around = || self.around(aim.namespace, aim.name);
         let (claims, objects) = match call {
             "DELETE persistentvolumeclaims" => {
                 let objects = around()?;
@@ -166,6 +185,13 @@ impl Witness {
                 let goes = |pod: &Value| ordinal(pod).is_some_and(|it| it >= replicas);
                 (objects.dropped_with(goes, all), objects)
             }
+            // An object for each member, which owns its claim.
+            _ if call.starts_with("DELETE ") && self.adapter.is_some() => {
+                let objects = around()?;
+                let owner = self.world.with_api(|api| aim.object(api))?;
+                let owned = objects.claims.iter().filter(|it| goes_with(it, &owner));
+                (objects.lost_with(owned.map(|it| name(it))), objects)
+            }
             _ => return None,
         };
         (!claims.is_empty()).then_some((claims, objects))
@@ -185,8 +211,23 @@ impl Objects {
 
 /// Whether somebody's configuration tells it to leave all other members behind.
 fn begins_anew(call: &Outgoing, sent: &Bytes) -> bool {
-    let flag = b"force-new-cluster: true";
-    call.name.ends_with(" configmaps") && sent.windows(flag.len()).any(|text| text == flag)
+    const FORMS: [&str; 5] = [
+        "force-new-cluster: true",
+        "--force-new-cluster\"",
+        "--force-new-cluster=true",
+        r#"ETCD_FORCE_NEW_CLUSTER":"true"#,
+        r#"ETCD_FORCE_NEW_CLUSTER","value":"true"#,
+    ];
+    let configures =
+        [" configmaps", " pods", " statefulsets"].iter().any(|it| call.name.ends_with(it));
+    configures && str::from_utf8(sent).is_ok_and(|sent| FORMS.iter().any(|it| sent.contains(it)))
+}
+
+/// An owner with a finalizer has more to do first, such as removing its member; that is witnessed then.
+fn goes_with(claim: &Value, owner: &Value) -> bool {
+    let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+    owner["metadata"]["finalizers"].is_null()
+        && owners.any(|it| it["uid"] == owner["metadata"]["uid"])
 }
 
 fn ordinal(pod: &Value) -> Option<u64> {

@@ -28,14 +28,20 @@ pub(super) const KINDS: [&str; 7] = [
 
 /// The object that a call is about, if it is there and belongs to no cluster.
 pub(super) fn stranger(api: &ApiServer, aim: Aim<'_>) -> Option<Arc<Value>> {
-    let mut resources = api.resources().into_iter();
-    let resource = resources.find(|it| it.plural == aim.plural && KINDS.contains(&aim.plural))?;
-    let object = api.get(&resource, aim.namespace, aim.name)?;
+    let object = KINDS.contains(&aim.plural).then(|| aim.object(api))??;
     let clusters = clusters(api, aim.namespace);
     let is_ours = is_owned(&object)
         || clusters.iter().any(|cluster| is_labelled(&object, cluster))
         || aim.plural == "persistentvolumeclaims" && is_made_for_a_set(api, aim);
     (!is_ours).then_some(object)
+}
+
+/// How other operators mark what is theirs is not known; but what only the user has written is not.
+pub(super) fn is_made_by_the_user(object: &Value) -> bool {
+    let managers = object["metadata"]["managedFields"].as_array();
+    managers.is_some_and(|all| {
+        all.iter().all(|it| it["manager"] == "user" || it["subresource"] == "status")
+    })
 }
 
 fn is_owned(object: &Value) -> bool {

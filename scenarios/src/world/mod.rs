@@ -8,6 +8,7 @@ mod calls;
 mod pods;
 mod store;
 mod strike;
+mod under_test;
 mod wire;
 
 use std::{sync::Arc, time::Duration};
@@ -21,10 +22,13 @@ use simulator::{
     world::World as Kubernetes,
 };
 
+use crate::adapter::Adapter;
+
 pub use self::{
     calls::Calls,
     pods::SimPods,
     strike::Strike,
+    under_test::{COMES_BACK, Program, UnderTest},
     wire::{OperatorWire, READ_THE_PAST, died, refuse},
 };
 
@@ -68,6 +72,16 @@ pub trait World: Send + Sync {
     /// faults do not reach the user.
     fn patience(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// How the operator is spoken to, where it is taken as anybody's.
+    fn adapter(&self) -> Option<&Adapter> {
+        None
+    }
+
+    /// The operator, where it is a program in this world.
+    fn program(&self) -> Option<&dyn Program> {
+        None
     }
 
     /// Kubernetes itself, where it is simulated.

@@ -3,21 +3,29 @@
 //! Owns: what a world needs before anything runs, and the choice between worlds.
 //! Always holds: a world runs the scenario on its own clock and tells events as they happen.
 //!
-//! Each world has a file that puts it together ([`sim`], `process`, `kube`). What it can do is in `simulated` for both
+//! Each world has a file that puts it together ([`sim`], `serve`, `process`, `kube`). What it can do is in `simulated` for all
 //! whose Kubernetes is simulated, and in `kube/world`.
 
+#[cfg(target_os = "linux")]
+mod foreign;
 mod kube;
+mod ours;
 #[cfg(target_os = "linux")]
 mod process;
+#[cfg(target_os = "linux")]
+mod serve;
 pub mod sim;
 mod simulated;
 mod simulated_pods;
 
-use std::{path::Path, process::ExitCode};
+use std::{path::Path, process::ExitCode, sync::Arc};
 
+#[cfg(target_os = "linux")]
+use self::foreign::Foreign;
 #[cfg(target_os = "linux")]
 use crate::process::{Enclosure, EtcdBinary, Side, enter as enter_namespaces};
 use crate::{
+    adapter::Adapter,
     kubernetes::{KubeOptions, commands::Commands, connection::Connection},
     run::{Ran, Tell, WorldKind},
     scenario::{EtcdVersion, version},
@@ -36,7 +44,12 @@ pub enum Ground {
         enclosure: Enclosure,
         /// The etcd that pods run.
         program: EtcdBinary,
+        /// The operator, unless it is this build's.
+        foreign: Option<Foreign>,
     },
+    /// Namespaces of its own, and an operator's program.
+    #[cfg(target_os = "linux")]
+    Serve { enclosure: Enclosure, foreign: Foreign },
     Kube {
         options: KubeOptions,
         /// What the host offers.
@@ -66,6 +79,9 @@ pub fn enter(
     match kind {
         WorldKind::Sim => Ok(Entered::Here(Ground::Sim)),
         WorldKind::Process => enter_process(etcd),
+        WorldKind::Serve => Err(CannotBegin(
+            "the world `serve` is for `scenarios run --operator COMMAND --adapter FILE`".to_owned(),
+        )),
         WorldKind::Kube => enter_kube(kube),
     }
 }
@@ -85,10 +101,44 @@ fn enter_kube(options: &KubeOptions) -> Result<Entered, CannotBegin> {
 #[cfg(target_os = "linux")]
 fn enter_process(etcd: Option<&Path>) -> Result<Entered, CannotBegin> {
     let program = EtcdBinary::find(etcd).map_err(|error| CannotBegin(error.to_string()))?;
+    enclosed(|enclosure| Ground::Process { enclosure, program, foreign: None })
+}
+
+/// As [`enter`], into `serve` or `process`, with the commands of an operator and of another build of it.
+///
+/// # Errors
+/// When this machine lacks what they need.
+#[cfg(target_os = "linux")]
+pub fn enter_with(
+    kind: WorldKind,
+    etcd: Option<&Path>,
+    adapter: &Arc<Adapter>,
+    (operator, beside): (&str, Option<&str>),
+) -> Result<Entered, CannotBegin> {
+    let foreign = Foreign::find(adapter, operator, beside)?;
+    if kind != WorldKind::Process {
+        return enclosed(|enclosure| Ground::Serve { enclosure, foreign });
+    }
+    let program = EtcdBinary::find(etcd).map_err(|error| CannotBegin(error.to_string()))?;
+    enclosed(|enclosure| Ground::Process { enclosure, program, foreign: Some(foreign) })
+}
+
+#[cfg(target_os = "linux")]
+fn enclosed(ground: impl FnOnce(Enclosure) -> Ground) -> Result<Entered, CannotBegin> {
     match enter_namespaces().map_err(|error| CannotBegin(error.to_string()))? {
-        Side::Inside(enclosure) => Ok(Entered::Here(Ground::Process { enclosure, program })),
+        Side::Inside(enclosure) => Ok(Entered::Here(ground(enclosure))),
         Side::Outside(code) => Ok(Entered::Elsewhere(code)),
     }
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn enter_with(
+    _: WorldKind,
+    _: Option<&Path>,
+    _: &Arc<Adapter>,
+    _: (&str, Option<&str>),
+) -> Result<Entered, CannotBegin> {
+    Err(CannotBegin("an operator's program needs the namespaces of Linux; `--world kube` judges one that is deployed".to_owned()))
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -105,6 +155,8 @@ impl Ground {
         match self {
             Self::Sim | Self::Kube { .. } => Ok(None),
             #[cfg(target_os = "linux")]
+            Self::Serve { .. } => Ok(None),
+            #[cfg(target_os = "linux")]
             Self::Process { program, .. } => {
                 let version = version(&program.version);
                 version.map(Some).map_err(|why| CannotBegin(format!("{program}: {why}")))
@@ -120,7 +172,11 @@ impl Ground {
         match self {
             Self::Sim => sim::run(request, tell),
             #[cfg(target_os = "linux")]
-            Self::Process { enclosure, program } => process::run(enclosure, program, request, tell),
+            Self::Process { enclosure, program, foreign } => {
+                process::run(enclosure, program, foreign.as_ref(), request, tell)
+            }
+            #[cfg(target_os = "linux")]
+            Self::Serve { enclosure, foreign } => serve::run(enclosure, foreign, request, tell),
             Self::Kube { options, commands } => kube::run(options, commands, request, tell),
         }
     }

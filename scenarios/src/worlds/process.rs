@@ -15,7 +15,7 @@ use simulator::{
     world::{Platform, RuntimeContext, World, WorldOptions},
 };
 
-use super::{simulated, simulated_pods::Pods};
+use super::{foreign::Foreign, ours, simulated, simulated_pods::Pods};
 use crate::{
     process::{Enclosure, EtcdBinary, Faults, ProcessRuntime, own_addresses},
     run::{Ran, Request, Tell},
@@ -30,6 +30,7 @@ use crate::{
 pub fn run(
     enclosure: &Enclosure,
     program: &EtcdBinary,
+    foreign: Option<&Foreign>,
     request: &Request,
     tell: Tell<'_>,
 ) -> Result<Ran, CannotBegin> {
@@ -48,7 +49,11 @@ pub fn run(
         let started = ProcessWorld::start(enclosure, program, options).await;
         let started = started.map_err(cannot)?;
         let pods = Pods::Processes(started.faults);
-        simulated::run(&started.world, pods, request, tell).await
+        let start = async |wire| match foreign {
+            Some(foreign) => foreign.start(&started.world, wire).await,
+            None => ours::start(&started.world, request.planted, wire),
+        };
+        simulated::run(&started.world, pods, start, request, tell).await
     })
 }
 

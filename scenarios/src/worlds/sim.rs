@@ -8,7 +8,7 @@ use simulator::{
     world::{SimWorld, WorldOptions},
 };
 
-use super::{simulated, simulated_pods::Pods};
+use super::{ours, simulated, simulated_pods::Pods};
 use crate::{
     planted::How,
     report::Effort,
@@ -33,7 +33,8 @@ pub fn run(request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
             world.put_agents_on(wire());
         }
         let pods = Pods::Simulated(SimPods::of(&world, simulation.net.clone()));
-        let ran = simulated::run(&world.world, pods, request, tell).await?;
+        let start = async |wire| ours::start(&world.world, request.planted, wire);
+        let ran = simulated::run(&world.world, pods, start, request, tell).await?;
         Ok(Ran {
             trace_hash: Some(simulation.trace.hash()),
             effort: Some(Effort {

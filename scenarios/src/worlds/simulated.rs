@@ -1,4 +1,4 @@
-//! What the simulator's worlds can do: `sim`, and `process` with real etcd in its pods.
+//! What the simulator's worlds can do: `sim`, `serve`, and `process` with real etcd in its pods.
 //!
 //! Owns: the user's machine, the operator with what is on its wire, and how each ability is that of a simulated
 //! Kubernetes.
@@ -16,31 +16,32 @@ use parking_lot::Mutex;
 use simulator::{
     clock::Clock,
     etcd::Glance,
-    kubernetes::{api::Installed, kubelet::Power},
+    kubernetes::kubelet::Power,
     net::{BoxFuture, Death, HostId},
-    world::{Counter, Ended, Operator, Wire, World as Kubernetes, operator_options},
+    world::{Counter, Wire, World as Kubernetes},
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::time::sleep;
 
 use super::simulated_pods::Pods;
 use crate::{
+    adapter::Adapter,
     overheard,
-    planted::{How, Plant, Planted, habit},
+    planted::Planted,
     run::{Ran, Request, Tell},
     runner,
     user::User,
     witness::Witness,
     world::{
-        Calls, CannotBegin, Done, NAMESPACE, OperatorWire, Packets, SimPods, Strike, World,
-        WorldFailed,
+        Calls, CannotBegin, Done, NAMESPACE, OperatorWire, Packets, Program, SimPods, Strike,
+        UnderTest, World, WorldFailed,
     },
 };
 
-/// From the death of an operator to the next one, as a Deployment on a healthy node has it.
-const COMES_BACK: Duration = Duration::from_secs(1);
-
 /// Between two attempts to listen where a process has just died.
 const PORT_IS_FREED: Duration = Duration::from_millis(1);
+
+/// An operator that runs on the wire that it was given, with its CRDs installed.
+pub(super) type Started = Result<Arc<dyn UnderTest>, CannotBegin>;
 
 /// Moves in and runs the scenario. The trace hash is left to the caller, who knows whether it
 /// means something.
@@ -50,11 +51,11 @@ const PORT_IS_FREED: Duration = Duration::from_millis(1);
 pub async fn run(
     world: &Kubernetes,
     pods: Pods,
+    start: impl AsyncFnOnce(Arc<dyn Wire>) -> Started,
     request: &Request,
     tell: Tell<'_>,
 ) -> Result<Ran, CannotBegin> {
-    let installed = request.scenario.surroundings.installed;
-    let simulated = Simulated::move_in(world.clone(), pods, request.planted, installed).await?;
+    let simulated = Simulated::move_in(world.clone(), pods, start, request).await?;
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| CannotBegin(failed.to_string()))?;
     let outcome = runner::run_on(&user, &request.scenario, request.soak.as_ref(), tell).await;
@@ -77,19 +78,16 @@ struct Simulated {
     kube: kube::Client,
     /// The user's own calls, which nobody asks about.
     counter: Counter,
-    operator: Operator,
+    operator: Arc<dyn UnderTest>,
+    adapter: Option<Arc<Adapter>>,
     wire: Arc<OperatorWire>,
     pods: Pods,
     witness: Arc<Witness>,
     state: Arc<Mutex<State>>,
-    /// What goes on for as long as this world does.
-    _tasks: JoinSet<()>,
 }
 
 #[derive(Default)]
 struct State {
-    /// The operator is to stay away.
-    stopped: bool,
     /// The API server stands still.
     api_frozen: bool,
     /// What is wrong with nodes, by name.
@@ -97,28 +95,27 @@ struct State {
 }
 
 impl Simulated {
-    /// Installs the CRD, starts the operator and gives the user a machine.
+    /// Starts the operator and gives the user a machine.
     async fn move_in(
         kubernetes: Kubernetes,
         pods: Pods,
-        planted: Option<&'static Plant>,
-        installed: Installed,
+        start: impl AsyncFnOnce(Arc<dyn Wire>) -> Started,
+        request: &Request,
     ) -> Result<Self, CannotBegin> {
         let cannot = |doing: &str, why: &dyn std::fmt::Display| {
             CannotBegin(format!("failed to {doing}: {why}"))
         };
-        kubernetes.install_crd().map_err(|error| cannot("install the CRD", &error))?;
-        kubernetes.with_api(|api| api.set_installed(installed));
+        kubernetes.with_api(|api| api.set_installed(request.scenario.surroundings.installed));
         let wire = Arc::new(OperatorWire::default());
-        let under: Arc<dyn Wire> = match planted {
+        let under: Arc<dyn Wire> = match request.planted {
             Some(plant) => Arc::new(Planted::on(wire.clone(), plant)),
             None => wire.clone(),
         };
         let inside = pods.simulated().map(|pods| pods.runtime.clone());
-        let witness = Arc::new(Witness::on(under, kubernetes.clone(), inside));
-        let operator = kubernetes
-            .start_operator_on(operator_options(), Some(witness.clone()))
-            .map_err(|error| cannot("start the operator", &error))?;
+        let witness = Arc::new(
+            Witness::on(under, kubernetes.clone(), inside).through(request.adapter.clone()),
+        );
+        let operator = start(witness.clone()).await?;
         let host =
             kubernetes.net().add_host("user").map_err(|error| cannot("make a user", &error))?;
         let counter = Counter::default();
@@ -126,20 +123,19 @@ impl Simulated {
             .private_kube_client(host, "user", &counter)
             .await
             .map_err(|error| cannot("give the user an API server", &error))?;
-        let (mut tasks, state) = (JoinSet::new(), Arc::default());
-        if let Some(How::Besides(slips)) = planted.map(|plant| plant.how) {
-            tasks.spawn(habit::live(slips, kubernetes.clone(), operator.clone(), NAMESPACE));
-        }
-        tasks.spawn(bring_back(operator.clone(), Arc::clone(&state)));
-        let _tasks = tasks;
-        Ok(Self { kubernetes, host, kube, counter, operator, wire, pods, witness, state, _tasks })
+        let (state, adapter) = (Arc::default(), request.adapter.clone());
+        Ok(Self { kubernetes, host, kube, counter, operator, adapter, wire, pods, witness, state })
     }
 }
 
 #[async_trait]
 impl World for Simulated {
     fn name(&self) -> &'static str {
-        self.pods.world()
+        match (self.pods.simulated(), self.program()) {
+            (Some(_), None) => "sim",
+            (Some(_), Some(_)) => "serve",
+            (None, _) => "process",
+        }
     }
 
     fn clock(&self) -> Clock {
@@ -191,14 +187,19 @@ impl World for Simulated {
     }
 
     fn crashed(&self) -> Option<String> {
-        match self.operator.ended()? {
-            Ended::Killed => None,
-            Ended::Stopped => Some("the operator stopped without being asked to".to_owned()),
-        }
+        self.operator.crashed()
+    }
+
+    fn adapter(&self) -> Option<&Adapter> {
+        self.adapter.as_deref()
+    }
+
+    fn program(&self) -> Option<&dyn Program> {
+        self.operator.program()
     }
 
     fn lacks_its_operator(&self) -> bool {
-        self.operator.ended().is_some()
+        self.operator.is_dead()
     }
 
     fn destructive_calls(&self) -> Vec<DestructiveCall> {
@@ -219,24 +220,21 @@ impl World for Simulated {
     }
 
     async fn kill_operator(&self) -> Done {
-        self.operator.kill(Death::Process);
+        self.operator.kill();
         Ok(())
     }
 
     async fn stop_operator(&self, it: &Strike) -> Done {
-        let (operator, state) = (self.operator.clone(), Arc::clone(&self.state));
-        it.ends_by(move || {
-            state.lock().stopped = false;
-            start(&operator, &state);
-        });
-        self.state.lock().stopped = true;
+        let operator = Arc::clone(&self.operator);
+        operator.keep_away(true);
+        it.ends_by(move || operator.keep_away(false));
         self.kill_operator().await
     }
 
     async fn pause_operator(&self, it: &Strike) -> Done {
-        let (net, host) = (Arc::clone(self.kubernetes.net()), self.operator.host());
-        net.pause(host);
-        it.ends_by(move || net.resume(host));
+        let operator = Arc::clone(&self.operator);
+        operator.pause(true);
+        it.ends_by(move || operator.pause(false));
         Ok(())
     }
 
@@ -300,21 +298,6 @@ fn worst(state: &Mutex<State>, node: &str) -> Power {
     let lasts = |power: &Power| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
     let worst = [Power::Off, Power::KubeletDown, Power::OldFiles].into_iter().find(lasts);
     worst.unwrap_or(Power::On)
-}
-
-/// Starts the operator again after each of its deaths.
-async fn bring_back(operator: Operator, state: Arc<Mutex<State>>) {
-    loop {
-        operator.killed().await;
-        sleep(COMES_BACK).await;
-        start(&operator, &state);
-    }
-}
-
-fn start(operator: &Operator, state: &Mutex<State>) {
-    if operator.ended() == Some(Ended::Killed) && !state.lock().stopped {
-        operator.restart(operator_options());
-    }
 }
 
 async fn start_api_server(kubernetes: Kubernetes, state: Arc<Mutex<State>>) -> Done {

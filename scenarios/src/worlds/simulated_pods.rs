@@ -23,15 +23,6 @@ pub enum Pods {
 }
 
 impl Pods {
-    /// The world that has such pods.
-    pub(super) fn world(&self) -> &'static str {
-        match self {
-            Self::Simulated(_) => "sim",
-            #[cfg(target_os = "linux")]
-            Self::Processes(_) => "process",
-        }
-    }
-
     pub(super) fn simulated(&self) -> Option<&SimPods> {
         match self {
             Self::Simulated(pods) => Some(pods),

@@ -53,6 +53,7 @@ pub(super) fn soak(options: &cli::Soak) -> Result<Verdict, CommandFailed> {
     let next = journal.as_ref().and_then(Journal::next_seed);
     let seed = options.seed.or(next).unwrap_or(1);
     let request = Request {
+        adapter: None,
         scenario: beginning(options, version),
         seed,
         keep_trace: false,

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::{
+    adapter::Adapter,
     kubectl::{chain, failed},
     world::{CannotBegin, WorldFailed},
 };
@@ -29,6 +30,7 @@ const LABEL: &str = "app.kubernetes.io/name=etcd-operator";
 pub(crate) struct Deployed {
     pods: Store<Pod>,
     kube: Client,
+    label: String,
     first: Vec<String>,
     /// Replicas of Deployments that were scaled to 0, by `namespace/name`.
     scaled: Mutex<BTreeMap<String, i32>>,
@@ -37,17 +39,22 @@ pub(crate) struct Deployed {
 }
 
 impl Deployed {
-    pub(super) async fn find(kube: &Client) -> Result<Self, CannotBegin> {
+    pub(super) async fn find(
+        kube: &Client,
+        adapter: Option<&Adapter>,
+    ) -> Result<Self, CannotBegin> {
+        let label = adapter.and_then(|it| it.deployed.as_deref()).unwrap_or(LABEL);
         let api: Api<Pod> = Api::all(kube.clone());
-        let found = api.list(&ListParams::default().labels(LABEL)).await;
+        let found = api.list(&ListParams::default().labels(label)).await;
         let found = found.map_err(|error| {
             CannotBegin(format!("failed to look for the operator: {}", chain(&error)))
         })?;
         let (store, writer) = reflector::store();
-        let watched = watcher(api, watcher::Config::default().labels(LABEL)).default_backoff();
+        let watched = watcher(api, watcher::Config::default().labels(label)).default_backoff();
         tokio::spawn(reflector(writer, watched).for_each(|_| async {}));
         Ok(Self {
             kube: kube.clone(),
+            label: label.to_owned(),
             scaled: Mutex::default(),
             pods: store,
             first: found.items.iter().map(name).collect(),
@@ -63,8 +70,9 @@ impl Deployed {
     pub(super) fn describe(&self) -> String {
         if self.first.is_empty() {
             return format!(
-                "the operator deployed there (no pod has the label {LABEL}, so whether it crashes \
-                 is not seen)"
+                "the operator deployed there (no pod has the label {}, so whether it crashes \
+                 is not seen)",
+                self.label
             );
         }
         format!("the operator deployed there ({})", self.first.join(", "))
@@ -86,7 +94,7 @@ impl Deployed {
     /// Scales its Deployments to 0, or back.
     pub(super) async fn scale(&self, up: bool) -> Result<(), WorldFailed> {
         let all: Api<Deployment> = Api::all(self.kube.clone());
-        let found = all.list(&ListParams::default().labels(LABEL)).await;
+        let found = all.list(&ListParams::default().labels(&self.label)).await;
         let found = found.map_err(|error| failed("list the operator's Deployments", error))?;
         for deployment in found.items {
             let name = deployment.metadata.name.unwrap_or_default();

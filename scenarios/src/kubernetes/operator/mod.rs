@@ -20,6 +20,7 @@ use tokio::time::{Duration, sleep, timeout};
 
 use super::{OperatorChoice, connection::Connection, reach::Reach};
 use crate::{
+    adapter::Adapter,
     kubectl::{chain, cluster_api},
     world::{Calls, CannotBegin, WorldFailed, lacks},
 };
@@ -48,10 +49,11 @@ impl Operator {
         namespace: &str,
         reach: &Arc<Reach>,
         wire: Arc<dyn Wire>,
+        adapter: Option<&Adapter>,
     ) -> Result<Self, CannotBegin> {
-        let deployed = Deployed::find(&connection.kube).await?;
+        let deployed = Deployed::find(&connection.kube, adapter).await?;
         if *choice == OperatorChoice::Deployed {
-            served(&connection.kube, namespace).await?;
+            served(&connection.kube, namespace, adapter).await?;
             return Ok(Self::Deployed(deployed));
         }
         if let Some(pod) = deployed.pods().first() {
@@ -166,12 +168,17 @@ impl Operator {
 }
 
 /// A deployed operator brings its CRD.
-async fn served(kube: &Client, namespace: &str) -> Result<(), CannotBegin> {
-    let listed = cluster_api(kube.clone(), namespace).list(&ListParams::default().limit(1)).await;
+async fn served(
+    kube: &Client,
+    namespace: &str,
+    adapter: Option<&Adapter>,
+) -> Result<(), CannotBegin> {
+    let listed =
+        cluster_api(kube.clone(), namespace, adapter).list(&ListParams::default().limit(1)).await;
+    let how = adapter.map_or(" `kind-config/deploy` does it; or say --operator in-process", |_| "");
     listed.map(drop).map_err(|error| {
         CannotBegin(format!(
-            "failed to list EtcdClusters in {namespace}: {}\n  is the operator deployed? \
-             `kind-config/deploy` does it; or say --operator in-process",
+            "failed to list EtcdClusters in {namespace}: {}\n  is the operator deployed?{how}",
             chain(&error)
         ))
     })

@@ -40,7 +40,6 @@ use crate::{
     report::{Moment, Verdict},
     run::{Event, Ran, Request, Tell},
     runner,
-    scenario::Scenario,
     user::User,
     world::{CannotBegin, OperatorWire},
 };
@@ -82,7 +81,7 @@ async fn visit(
     surroundings::check(&connection.kube, &scenario.surroundings).await?;
     let namespace = RunNamespace::enter(&connection.kube, options.namespace.as_deref()).await?;
     let settled = tokio::select! {
-        settled = settle(options, commands, &connection, &namespace, scenario) => settled,
+        settled = settle(options, commands, &connection, &namespace, request) => settled,
         () = signals.next() => Err(CannotBegin("the run was interrupted".to_owned())),
     };
     let (lived, unmended) = match settled {
@@ -105,7 +104,7 @@ async fn visit(
         eprintln!("kept as it is: namespace {}", namespace.name);
     } else {
         let left = tokio::select! {
-            left = namespace.leave(&scenario.cluster.name) => left,
+            left = namespace.leave(&scenario.cluster.name, request.adapter.as_deref()) => left,
             () = signals.next() => Err(format!("left as it is: namespace {}", namespace.name)),
         };
         if let Err(why) = left {
@@ -121,7 +120,7 @@ async fn settle(
     commands: &Commands,
     connection: &Connection,
     namespace: &RunNamespace,
-    scenario: &Scenario,
+    Request { scenario, adapter, .. }: &Request,
 ) -> Result<(Arc<KubeWorld>, User), CannotBegin> {
     #[expect(clippy::disallowed_methods, reason = "a world in real time begins now")]
     let clock = Clock::starting_at(Timestamp::now());
@@ -129,9 +128,17 @@ async fn settle(
     let reach = Arc::new(Reach::start(connection, namespace, options.reach));
     let wire = Arc::new(OperatorWire::default());
     let (choice, calls) = (&options.operator, wire.clone());
-    let operator = Operator::choose(choice, connection, namespace, &reach, calls).await?;
+    let operator =
+        Operator::choose(choice, connection, namespace, &reach, calls, adapter.as_deref()).await?;
     let world = Arc::new(KubeWorld {
-        sampler: Sampler::start(kube.clone(), namespace, &scenario.cluster.name, clock),
+        sampler: Sampler::start(
+            kube.clone(),
+            namespace,
+            &scenario.cluster.name,
+            clock,
+            adapter.clone(),
+        ),
+        adapter: adapter.clone(),
         kube,
         namespace: namespace.to_owned(),
         commands: commands.clone(),

@@ -24,6 +24,7 @@ use tokio::task::JoinSet;
 
 use super::told::{about, this_machine};
 use crate::{
+    adapter::Adapter,
     kubectl::{chain, failed},
     kubernetes::{
         commands::{Commands, Offer, Told},
@@ -46,6 +47,7 @@ pub(super) struct KubeWorld {
     pub(super) operator: Arc<Operator>,
     /// Under the operator's calls, if it runs in this process.
     pub(super) wire: Arc<OperatorWire>,
+    pub(super) adapter: Option<Arc<Adapter>>,
     pub(super) sampler: Sampler,
     pub(super) clock: Clock,
     /// The user's tasks, which end with the visit.
@@ -107,6 +109,10 @@ impl KubeWorld {
 impl World for KubeWorld {
     fn name(&self) -> &'static str {
         "kube"
+    }
+
+    fn adapter(&self) -> Option<&Adapter> {
+        self.adapter.as_deref()
     }
 
     fn clock(&self) -> Clock {

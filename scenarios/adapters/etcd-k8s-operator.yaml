@@ -1,0 +1,22 @@
+# The Go operator that this project replaces. Written for commit fa6f155.
+operator: VanLiuZhi/etcd-k8s-operator
+install: [config/crd/bases]
+cluster: {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdCluster}
+create:
+  spec:
+    size: ${size}
+    version: v${version}
+    repository: ${image}
+    storage: {size: 1Gi}
+    security: {tls: {enabled: false}}
+change:
+  size: {spec: {size: "${size}"}}
+read:
+  wanted: object.spec.size
+  version: object.spec.version
+  ready: object.status.readyReplicas
+  available: object.status.phase == "Running"
+pods: pod.metadata.labels["app.kubernetes.io/instance"] == name
+images: {busybox: busybox, nicolaka/netshoot: idles}
+deployed: control-plane=controller-manager
+cannot: [volumes deleted with it, delete the disruption budget]

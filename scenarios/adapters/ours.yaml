@@ -1,0 +1,26 @@
+# This project's operator as any other is seen. `operator run` installs its CRDs by itself.
+operator: etcd-operator-rs
+cluster: {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdCluster}
+create:
+  spec:
+    size: ${size}
+    version: ${version}
+    image: ${image}
+    storage: {size: 1Gi, retentionPolicy: "${retention}"}
+    options: {quotaBackendBytes: 2147483648}   # etcd's default, which the others have
+change:
+  size: {spec: {size: "${size}"}}
+  version: {spec: {version: "${version}"}}
+  memory: {spec: {resources: {limits: {memory: "${memory}"}}}}
+  volume: {spec: {storage: {size: "${volume}"}}}
+  image: {spec: {image: "${image}"}}
+read:
+  wanted: object.spec.size
+  version: object.spec.version
+  memory: object.spec.resources.limits.memory
+  volume: object.spec.storage.size
+  generation: object.status.observedGeneration
+  ready: object.status.readyReplicas
+  available: object.status.conditions.exists(c, c.type == "Available" && c.status == "True")
+pods: pod.metadata.ownerReferences.exists(o, o.kind == "StatefulSet" && o.name == name)
+deployed: app.kubernetes.io/name=etcd-operator

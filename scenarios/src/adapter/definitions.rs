@@ -1,0 +1,59 @@
+//! The CustomResourceDefinitions that an adapter wants installed.
+//!
+//! Always holds: other documents in their files are passed over, so a whole manifest of a release can be named.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use serde_json::Value;
+
+use super::{Adapter, AdapterFailed};
+use crate::text;
+
+impl Adapter {
+    /// Reads them from beside the adapter, from the checkout that the operator's program is in, or from here.
+    ///
+    /// # Errors
+    /// When a path leads to none.
+    pub fn definitions(&self, program: &Path) -> Result<Vec<Value>, AdapterFailed> {
+        let mut all = Vec::new();
+        for named in &self.install {
+            let folders = self.folder.as_deref().into_iter().chain(program.ancestors().skip(1));
+            let mut places = folders.map(|folder| folder.join(named)).chain([named.clone()]);
+            let path = places.find(|place| place.exists());
+            let path = path.ok_or_else(|| AdapterFailed::NoDefinitions(named.clone()))?;
+            let before = all.len();
+            for path in files(&path) {
+                all.extend(read(&path).map_err(|why| AdapterFailed::Wrong { path, why })?);
+            }
+            if all.len() == before {
+                let why = "there is no CustomResourceDefinition in it".to_owned();
+                return Err(AdapterFailed::Wrong { path, why });
+            }
+        }
+        Ok(all)
+    }
+}
+
+/// What `kubectl apply -f` reads.
+fn files(path: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(path) else {
+        return vec![path.to_owned()];
+    };
+    let is_manifest = |path: &PathBuf| {
+        path.extension().is_some_and(|it| it == "yaml" || it == "yml" || it == "json")
+    };
+    let mut files: Vec<_> = entries.flatten().map(|it| it.path()).filter(is_manifest).collect();
+    files.sort();
+    files
+}
+
+fn read(path: &Path) -> Result<Vec<Value>, String> {
+    let text = text::read(path).map_err(|error| error.to_string())?;
+    let mut all: Vec<Value> =
+        serde_saphyr::from_multiple(&text).map_err(|error| error.to_string())?;
+    all.retain(|it| it["kind"] == "CustomResourceDefinition");
+    Ok(all)
+}

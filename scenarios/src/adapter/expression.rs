@@ -1,0 +1,141 @@
+//! What is read, in CEL as Kubernetes' validation rules have it.
+//!
+//! Owns: evaluation, and what came of it last, for whoever writes an adapter.
+//! Always holds: an expression that cannot be evaluated means "not said yet".
+
+use std::sync::LazyLock;
+
+use kube_cel::{
+    KubeCelExt,
+    cel::{Context, Program, Value as Cel},
+};
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde_json::Value;
+
+/// The parser calls itself for each bracket and sign.
+const LONGEST: usize = 500;
+
+static FUNCTIONS: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());
+
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Expression {
+    program: Program,
+    reading: Mutex<Reading>,
+}
+
+/// What an expression has given so far.
+#[derive(Clone, Debug, Default)]
+pub struct Reading {
+    /// The last value, or why there was none.
+    pub last: Option<Result<String, String>>,
+    /// Whether it ever gave more than `false`, 0 or an empty text.
+    pub has_said: bool,
+}
+
+impl TryFrom<String> for Expression {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        if text.len() > LONGEST {
+            return Err(format!("an expression may have {LONGEST} characters at most"));
+        }
+        let program = Program::compile(&text).map_err(|why| format!("this is no CEL: {why}"))?;
+        Ok(Self { program, reading: Mutex::default() })
+    }
+}
+
+impl Expression {
+    /// Of a cluster's object.
+    pub fn number(&self, object: &Value) -> Option<i64> {
+        self.evaluate(&[("object", object)], "a whole number", |value| match value {
+            Cel::Int(number) => Some(*number),
+            Cel::UInt(number) => i64::try_from(*number).ok(),
+            _ => None,
+        })
+    }
+
+    pub fn text(&self, object: &Value) -> Option<String> {
+        let text =
+            |value: &Cel| if let Cel::String(it) = value { Some(it.to_string()) } else { None };
+        self.evaluate(&[("object", object)], "a text", text)
+    }
+
+    pub fn holds(&self, object: &Value) -> Option<bool> {
+        self.truth(&[("object", object)])
+    }
+
+    /// Whether a pod belongs to the cluster of this name.
+    pub fn selects(&self, pod: &Value, name: &str) -> bool {
+        self.truth(&[("pod", pod), ("name", &name.into())]) == Some(true)
+    }
+
+    pub fn reading(&self) -> Reading {
+        self.reading.lock().clone()
+    }
+
+    pub(super) fn names(&self, variable: &str) -> bool {
+        self.program.references().has_variable(variable)
+    }
+
+    fn truth(&self, variables: &[(&str, &Value)]) -> Option<bool> {
+        let truth = |value: &Cel| if let Cel::Bool(it) = value { Some(*it) } else { None };
+        self.evaluate(variables, "true or false", truth)
+    }
+
+    fn evaluate<T: Default + PartialEq + ToString>(
+        &self,
+        variables: &[(&str, &Value)],
+        wanted: &str,
+        take: impl Fn(&Cel) -> Option<T>,
+    ) -> Option<T> {
+        let mut context = FUNCTIONS.new_inner_scope();
+        for (name, value) in variables {
+            context.add_variable_from_value(*name, in_cel(value));
+        }
+        let value = self.program.execute(&context).map_err(|error| error.to_string());
+        let value = value.and_then(|it| take(&it).ok_or_else(|| format!("{it:?} is not {wanted}")));
+        let mut reading = self.reading.lock();
+        reading.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());
+        reading.last = Some(value.as_ref().map(T::to_string).map_err(String::clone));
+        value.ok()
+    }
+}
+
+/// The library's own conversion makes positive numbers unsigned, and CEL does not add 1 to those.
+#[expect(clippy::disallowed_types, reason = "the maps of CEL; adapters are read in real time")]
+fn in_cel(value: &Value) -> Cel {
+    match value {
+        Value::Null => Cel::Null,
+        Value::Bool(truth) => Cel::Bool(*truth),
+        Value::Number(it) => {
+            it.as_i64().map_or(Cel::Float(it.as_f64().unwrap_or_default()), Cel::Int)
+        }
+        Value::String(text) => text.as_str().into(),
+        Value::Array(items) => items.iter().map(in_cel).collect::<Vec<_>>().into(),
+        Value::Object(fields) => {
+            let fields = fields.iter().filter(|(name, _)| *name != "managedFields");
+            let fields = fields.map(|(name, field)| (name.clone(), in_cel(field)));
+            fields.collect::<std::collections::HashMap<_, _>>().into()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_is_not_there_is_not_said_yet_and_the_reason_is_kept() {
+        let ready = Expression::try_from("object.status.followers + 1".to_owned()).unwrap();
+        assert_eq!(ready.number(&json!({"status": {}})), None);
+        assert!(ready.reading().last.unwrap().unwrap_err().contains("followers"));
+        assert_eq!(ready.text(&json!({"status": {"followers": 2}})), None);
+        assert!(!ready.reading().has_said);
+        assert_eq!(ready.number(&json!({"status": {"followers": 2}})), Some(3));
+        assert!(ready.reading().has_said);
+    }
+}

@@ -1,0 +1,122 @@
+//! From a name or a path to an adapter that makes sense.
+
+use std::path::{Path, PathBuf};
+
+use super::{Adapter, Change, template::placeholders};
+use crate::text::{self, NotText};
+
+/// Those that come with this program.
+const BUILT_IN: [(&str, &str); 4] = [
+    ("ours", include_str!("../../adapters/ours.yaml")),
+    ("etcd-io", include_str!("../../adapters/etcd-io.yaml")),
+    ("cozystack", include_str!("../../adapters/cozystack.yaml")),
+    ("etcd-k8s-operator", include_str!("../../adapters/etcd-k8s-operator.yaml")),
+];
+
+#[derive(Debug, thiserror::Error)]
+pub enum AdapterFailed {
+    #[error(
+        "read the adapter {path}: {source}; name a file, or one of {}",
+        BUILT_IN.map(|(name, _)| name).join(", ")
+    )]
+    Unreadable { path: PathBuf, source: NotText },
+    #[error("understand {path}: {why}")]
+    Wrong { path: PathBuf, why: String },
+    #[error(
+        "find {0}, which the adapter wants to install: it is not beside the adapter, in a folder \
+         above the operator's program, or in this one; run from the operator's checkout"
+    )]
+    NoDefinitions(PathBuf),
+}
+
+impl Adapter {
+    /// The one in this file, or else the one of this name that comes with the program.
+    ///
+    /// # Errors
+    /// When there is none, or it has a mistake.
+    pub fn find(path: &Path) -> Result<Self, AdapterFailed> {
+        let is_it = |name: &str| [name, &format!("{name}.yaml")].map(Path::new).contains(&path);
+        let built_in = BUILT_IN.iter().find(|(name, _)| is_it(name) && !path.is_file());
+        let (text, folder) = match built_in {
+            Some((_, text)) => (Ok((*text).to_owned()), None),
+            None => (text::read(path), path.parent().map(Path::to_owned)),
+        };
+        let text =
+            text.map_err(|source| AdapterFailed::Unreadable { path: path.to_owned(), source })?;
+        let adapter = Self::parse(&text)
+            .map_err(|why| AdapterFailed::Wrong { path: path.to_owned(), why })?;
+        Ok(Self { folder, ..adapter })
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let adapter = serde_saphyr::from_str(&text::lines_for_shell(text));
+        let adapter: Self = adapter.map_err(|error| error.to_string())?;
+        let known = ["name", "size", "version", "image", "retention"];
+        has_placeholders("create", &adapter.create.text(), &known, &["size", "version"])?;
+        for (change, template) in &adapter.change {
+            let name = change.name();
+            has_placeholders(
+                &format!("change.{name}"),
+                &template.text(),
+                &["name", name],
+                &[name],
+            )?;
+        }
+        for (key, text) in [("service", &adapter.service), ("secret", &adapter.secret)] {
+            has_placeholders(key, text.as_deref().unwrap_or_default(), &["name"], &[])?;
+        }
+        for (key, expression) in adapter.expressions() {
+            let subject = if key == "pods" { "pod" } else { "object" };
+            if !expression.names(subject) {
+                return Err(format!("{key} reads nothing of `{subject}`: write {subject}.FIELD"));
+            }
+        }
+        for (change, read) in
+            [(Change::Memory, &adapter.read.memory), (Change::Volume, &adapter.read.volume)]
+        {
+            if adapter.change.contains_key(&change) && read.is_none() {
+                return Err(format!("change.{0} cannot be judged without read.{0}", change.name()));
+            }
+        }
+        Ok(adapter)
+    }
+}
+
+fn has_placeholders(key: &str, text: &str, known: &[&str], needed: &[&str]) -> Result<(), String> {
+    if let Some(unknown) = placeholders(text).find(|it| !known.contains(it)) {
+        return Err(format!("{key} has no ${{{unknown}}}: there are {}", known.join(", ")));
+    }
+    match needed.iter().find(|name| !placeholders(text).any(|it| it == **name)) {
+        Some(missing) => Err(format!("{key} has to say where ${{{missing}}} goes")),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn those_that_come_with_the_program_are_found_by_name() {
+        for (name, _) in BUILT_IN {
+            assert_eq!(Adapter::find(Path::new(name)).unwrap().cluster.kind, "EtcdCluster");
+        }
+    }
+
+    #[test]
+    fn a_mistake_is_named() {
+        let long = format!("{}object{}", "(".repeat(300), ")".repeat(300));
+        for (right, wrong, named) in [
+            ("pods:", "pod:", "unknown field `pod`"),
+            ("size: ${size}", "size: ${replicas}", "create has no ${replicas}"),
+            ("size: ${size}", "size: 3", "where ${size} goes"),
+            ("object.spec.size", "self.spec.size", "read.wanted reads nothing of `object`"),
+            ("object.spec.size", "object.spec.size +", "no CEL"),
+            ("object.spec.size", &long, "500 characters"),
+            ("  memory: object", "  # object", "without read.memory"),
+        ] {
+            let refused = Adapter::parse(&BUILT_IN[0].1.replace(right, wrong)).unwrap_err();
+            assert!(refused.contains(named), "{refused}");
+        }
+    }
+}

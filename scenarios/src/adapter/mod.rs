@@ -1,0 +1,139 @@
+//! How an operator is spoken to, and how its answers are read.
+//!
+//! Owns: the file that says so. What is written is a `template`, what is read an `expression`.
+//! Always holds: an adapter is data; a mistake in it is told before anything runs, where that can be known.
+//! Deliberately does not know: scenarios, and where the operator runs.
+
+mod definitions;
+mod expression;
+mod file;
+mod template;
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use kube::api::{ApiResource, GroupVersionKind};
+use serde::Deserialize;
+
+pub use self::{
+    expression::{Expression, Reading},
+    file::AdapterFailed,
+    template::Template,
+};
+
+/// `docs/any-operator.md` has what each key means.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Adapter {
+    pub operator: String,
+    #[serde(default)]
+    install: Vec<PathBuf>,
+    #[serde(default)]
+    pub environment: BTreeMap<String, String>,
+    pub cluster: Kind,
+    pub create: Template,
+    #[serde(default)]
+    pub change: BTreeMap<Change, Template>,
+    pub read: Read,
+    pub pods: Expression,
+    pub service: Option<String>,
+    pub secret: Option<String>,
+    #[serde(default)]
+    pub images: BTreeMap<String, Image>,
+    pub deployed: Option<String>,
+    #[serde(default)]
+    pub cannot: Vec<String>,
+    /// Where its file is, if it has one.
+    #[serde(skip)]
+    folder: Option<PathBuf>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct Kind {
+    pub api_version: String,
+    pub kind: String,
+    plural: Option<String>,
+}
+
+/// What a user can change of a cluster.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "lowercase")]
+pub enum Change {
+    Size,
+    Version,
+    Memory,
+    Volume,
+    Image,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Read {
+    pub wanted: Expression,
+    pub version: Expression,
+    pub ready: Expression,
+    pub generation: Option<Expression>,
+    pub available: Option<Expression>,
+    pub memory: Option<Expression>,
+    pub volume: Option<Expression>,
+}
+
+/// What containers of an image do that is not etcd's.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum Image {
+    Idles,
+    /// Their command runs in the busybox of this machine.
+    Busybox,
+}
+
+impl Change {
+    /// Its key, which is also the placeholder of the new value.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Size => "size",
+            Self::Version => "version",
+            Self::Memory => "memory",
+            Self::Volume => "volume",
+            Self::Image => "image",
+        }
+    }
+}
+
+impl Adapter {
+    /// Each expression with its key.
+    pub fn expressions(&self) -> impl Iterator<Item = (&'static str, &Expression)> {
+        let Read { wanted, version, ready, generation, available, memory, volume } = &self.read;
+        let all = [
+            ("read.wanted", Some(wanted)),
+            ("read.version", Some(version)),
+            ("read.generation", generation.as_ref()),
+            ("read.ready", Some(ready)),
+            ("read.available", available.as_ref()),
+            ("read.memory", memory.as_ref()),
+            ("read.volume", volume.as_ref()),
+            ("pods", Some(&self.pods)),
+        ];
+        all.into_iter().filter_map(|(key, expression)| Some((key, expression?)))
+    }
+}
+
+/// API version and kind of clusters: the adapter's, or else ours.
+#[must_use]
+pub fn kind_of(adapter: Option<&Adapter>) -> (&str, &str) {
+    let kind = adapter.map(|it| (it.cluster.api_version.as_str(), it.cluster.kind.as_str()));
+    kind.unwrap_or(("etcd.etcd.io/v1alpha1", "EtcdCluster"))
+}
+
+/// The same as a client needs it.
+#[must_use]
+pub fn resource_of(adapter: Option<&Adapter>) -> ApiResource {
+    let (api_version, kind) = kind_of(adapter);
+    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+    let kind = GroupVersionKind::gvk(group, version, kind);
+    match adapter.and_then(|it| it.cluster.plural.as_ref()) {
+        Some(plural) => ApiResource::from_gvk_with_plural(&kind, plural),
+        None => ApiResource::from_gvk(&kind),
+    }
+}

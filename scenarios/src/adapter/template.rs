@@ -1,0 +1,65 @@
+//! What is written, with `${placeholders}`.
+//!
+//! Always holds: a text that is one placeholder takes the type of its value.
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+/// An object, or a merge patch of one.
+#[derive(Debug, Deserialize)]
+pub struct Template(Map<String, Value>);
+
+impl Template {
+    #[must_use]
+    pub fn filled(&self, values: &[(&str, Value)]) -> Value {
+        let mut filled = Value::Object(self.0.clone());
+        fill(&mut filled, values);
+        filled
+    }
+
+    pub(super) fn text(&self) -> String {
+        self.filled(&[]).to_string()
+    }
+}
+
+/// The names of the placeholders in a text.
+pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
+    text.split("${").skip(1).filter_map(|rest| rest.split('}').next())
+}
+
+fn fill(template: &mut Value, values: &[(&str, Value)]) {
+    match template {
+        Value::Array(items) => items.iter_mut().for_each(|item| fill(item, values)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| fill(field, values)),
+        Value::String(text) => *template = fill_text(text, values),
+        _ => {}
+    }
+}
+
+fn fill_text(text: &str, values: &[(&str, Value)]) -> Value {
+    let mut filled = text.to_owned();
+    for (name, value) in values {
+        let placeholder = format!("${{{name}}}");
+        if text == placeholder {
+            return value.clone();
+        }
+        let shown = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        filled = filled.replace(&placeholder, &shown);
+    }
+    filled.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_placeholder_alone_keeps_its_type() {
+        let template = json!({"size": "${size}", "tags": ["v${version}-${size}"]});
+        let template: Template = serde_json::from_value(template).unwrap();
+        let filled = template.filled(&[("size", json!(3)), ("version", json!("3.5.21"))]);
+        assert_eq!(filled, json!({"size": 3, "tags": ["v3.5.21-3"]}));
+    }
+}

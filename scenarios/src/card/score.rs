@@ -1,0 +1,208 @@
+//! How an operator did: each run, and the lines that sum them up.
+//!
+//! Owns: what each judge counts as.
+//! Always holds: a run that could not be judged is told, and counts neither for the operator nor against it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::report::Remarks;
+
+/// What a judge is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Aspect {
+    Data,
+    Service,
+    GetsThere,
+    Status,
+    Manners,
+}
+
+/// How rules and failed expectations begin. Other rules are about data, other expectations about getting there.
+const ASPECTS: [(&str, Aspect); 10] = [
+    ("no change of the voters puts quorum at risk", Aspect::Service),
+    ("one new voter at a time", Aspect::Service),
+    ("READY is never above", Aspect::Status),
+    ("a cluster without quorum is not called available", Aspect::Status),
+    ("what belongs to somebody else", Aspect::Manners),
+    ("`expect nothing is left", Aspect::Manners),
+    ("`expect only volumes are left", Aspect::Manners),
+    ("`expect the user's own objects", Aspect::Manners),
+    ("`expect every acknowledged write is readable` does not hold", Aspect::Data),
+    ("`expect all members have the same data` does not hold", Aspect::Data),
+];
+
+impl Aspect {
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Data => "data",
+            Self::Service => "service",
+            Self::GetsThere => "gets there",
+            Self::Status => "status",
+            Self::Manners => "manners",
+        }
+    }
+
+    fn of(text: &str) -> Option<Self> {
+        ASPECTS.iter().find(|(begins, _)| text.starts_with(begins)).map(|(_, aspect)| *aspect)
+    }
+}
+
+/// One story with one seed.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Played {
+    pub story: String,
+    pub seed: u64,
+    /// The first thing that was wrong, of each aspect.
+    pub wrong: BTreeMap<Aspect, String>,
+    /// Why it says nothing of the operator.
+    pub not_judged: Option<String>,
+    pub remarks: Remarks,
+    pub took_ms: u64,
+    pub longest_stall_ms: u64,
+    pub reproduce: String,
+    /// Address of its page, from that of the cards.
+    pub page: Option<String>,
+}
+
+impl Played {
+    /// Takes in a report as `run --json` has it.
+    #[must_use]
+    pub fn with_report(mut self, report: &Value) -> Self {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let items = |key: &str| report[key].as_array().into_iter().flatten();
+        for violation in items("violations") {
+            let aspect = Aspect::of(&text(&violation["invariant"])).unwrap_or(Aspect::Data);
+            self.wrong.entry(aspect).or_insert(text(&violation["evidence"]));
+        }
+        let stopped = items("steps").find_map(|step| step["failed"].as_str());
+        let stopped = stopped.or(report["reason"].as_str().filter(|_| self.wrong.is_empty()));
+        if let Some(why) = stopped.filter(|why| !why.starts_with("`expect no invariant")) {
+            // All else is the world's doing, or a story that does not fit: a fault found nobody to hit.
+            if ["`expect", "the operator", "failed to ask etcd"]
+                .iter()
+                .any(|it| why.starts_with(it))
+            {
+                self.wrong
+                    .entry(Aspect::of(why).unwrap_or(Aspect::GetsThere))
+                    .or_insert(why.to_owned());
+            } else {
+                self.not_judged = Some(why.to_owned());
+            }
+        }
+        self.remarks = serde_json::from_value(report["remarks"].clone()).unwrap_or_default();
+        self.not_judged = self.remarks.not_modelled.clone().or(self.not_judged);
+        self.took_ms = report["world_ms"].as_u64().unwrap_or_default();
+        self.longest_stall_ms = report["traffic"]["longest_stall_ms"].as_u64().unwrap_or_default();
+        self
+    }
+}
+
+/// All of one operator.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Card {
+    pub operator: String,
+    pub runs: Vec<Played>,
+    /// The sentence that it lacks, by story.
+    pub not_offered: BTreeMap<String, String>,
+}
+
+impl Card {
+    pub fn judged(&self) -> impl Iterator<Item = &Played> {
+        self.runs.iter().filter(|run| run.not_judged.is_none())
+    }
+
+    /// Headings, each with what there is to say.
+    #[must_use]
+    pub fn lines(&self) -> Vec<(&'static str, String)> {
+        let runs = self.judged().count();
+        let wrong = |aspect| self.judged().filter(|run| run.wrong.contains_key(&aspect)).count();
+        let longest =
+            |of: fn(&Played) -> u64| self.judged().map(of).max().unwrap_or(0) as f64 / 1000.0;
+        let (gap, false_for) =
+            (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
+        let line = |aspect: Aspect, what: &str, more: &str| {
+            (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
+        };
+        let unscored: BTreeSet<&str> =
+            self.runs.iter().flat_map(|it| &it.remarks.unscored).map(String::as_str).collect();
+        let unscored = Vec::from_iter(unscored).join("; ");
+        vec![
+            line(Aspect::Data, "lost or put at risk", ""),
+            line(
+                Aspect::Service,
+                "quorum put at risk",
+                &format!("; longest gap in writes {gap:.1} s"),
+            ),
+            (Aspect::GetsThere.name(), self.gets_there()),
+            line(
+                Aspect::Status,
+                "untrue for too long",
+                &format!("; more ready than ran for {false_for:.1} s at most"),
+            ),
+            line(Aspect::Manners, "left something behind or touched what is not its own", ""),
+            ("not offered", format!("{} of the stories", self.not_offered.len())),
+            ("not judged", format!("{} of the runs", self.runs.len() - runs)),
+            ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
+        ]
+    }
+
+    fn gets_there(&self) -> String {
+        let mut stories: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
+        for run in self.judged() {
+            stories
+                .entry(&run.story)
+                .or_default()
+                .insert(!run.wrong.contains_key(&Aspect::GetsThere));
+        }
+        let count = |seen: &[bool]| stories.values().filter(|it| it.iter().eq(seen)).count();
+        let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
+        format!(
+            "{always} of {} stories always, {sometimes} sometimes, {never} never",
+            stories.len()
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn played(story: &str, report: &Value) -> Played {
+        Played { story: story.to_owned(), ..Played::default() }.with_report(report)
+    }
+
+    #[test]
+    fn the_rules_that_are_named_are_there() {
+        let watch = chaos::invariants::Watch::default();
+        for (rule, _) in ASPECTS.iter().filter(|(it, _)| !it.starts_with('`')) {
+            assert!(watch.names().any(|name| name.starts_with(rule)), "{rule}");
+        }
+    }
+
+    #[test]
+    fn each_failure_counts_where_it_belongs() {
+        let late = json!([{"failed": "`expect 3 members within 3m` did not come true"}]);
+        let broken =
+            |rule| json!({"violations": [{"invariant": rule, "evidence": "e"}], "reason": "e"});
+        let runs = vec![
+            played("a", &broken("READY is never above the pods that run")),
+            played("a", &json!({"steps": late})),
+            played("b", &broken("no acknowledged write is lost")),
+            played("c", &json!({"steps": late})),
+            played("d", &json!({"steps": late, "remarks": {"not_modelled": "Jobs"}})),
+            played("e", &json!({"reason": "the run was stuck"})),
+        ];
+        let lines = BTreeMap::from_iter(Card { runs, ..Card::default() }.lines());
+        assert_eq!(lines["gets there"], "1 of 3 stories always, 1 sometimes, 1 never");
+        assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
+        assert!(lines["service"].contains("0 of 4"));
+        assert_eq!(lines["not judged"], "2 of the runs");
+    }
+}

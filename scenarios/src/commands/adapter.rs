@@ -1,0 +1,59 @@
+//! `scenarios adapter`: one cluster, and what each expression gives of it.
+//!
+//! Always holds: an expression that never says anything is named, with the reason.
+
+use std::sync::Arc;
+
+use super::{CommandFailed, any_operator};
+use crate::{
+    adapter::Reading,
+    cli::TryAdapter,
+    report::{Remarks, Verdict},
+    run::{Event, Request, WorldKind},
+    scenario::parse,
+    worlds,
+};
+
+const STORY: &str = "cluster demo: size 1, version 3.5.21
+traffic: 5 puts and 5 reads per second over 5 keys
+step \"create\"
+  create the cluster
+  expect 1 member within 60s
+  expect every acknowledged write is readable
+  wait 2s
+";
+
+pub(super) fn try_out(options: &TryAdapter) -> Result<Verdict, CommandFailed> {
+    let adapter = any_operator::adapter(&options.adapter)?;
+    let entered = worlds::enter_with(WorldKind::Serve, None, &adapter, (&options.operator, None));
+    let ground = any_operator::ground(entered)?;
+    let mut scenario = parse(STORY).expect("a constant story, which a test plays");
+    scenario.cluster.version = options.etcd_version;
+    let request = Request { adapter: Some(Arc::clone(&adapter)), ..Request::new(scenario, 1) };
+    let mut tell = |event| {
+        if let Event::Happened(moment) = event {
+            println!("{:>6.1} s  {}", moment.at.as_secs_f64(), moment.what);
+        }
+    };
+    let ran = ground.run(&request, &mut tell);
+    let outcome = ran.map_err(|failed| CommandFailed::Cannot(failed.to_string()))?.outcome;
+    println!();
+    let mut verdict = outcome.verdict;
+    for (key, expression) in adapter.expressions() {
+        let Reading { last, has_said } = expression.reading();
+        let last =
+            last.map_or("there was nothing to read".to_owned(), |it| it.unwrap_or_else(|why| why));
+        // This cluster asks for no limit.
+        if has_said || key == "read.memory" {
+            println!("{key:<16} {last}");
+        } else {
+            println!("{key:<16} NEVER: {last}");
+            verdict = verdict.worse(Verdict::Liveness);
+        }
+    }
+    let remarks = outcome.remarks.iter().flat_map(Remarks::lines);
+    let why = outcome.reason.map(|reason| format!("why: {reason}"));
+    why.into_iter().chain(outcome.said).chain(remarks).for_each(|line| println!("{line}"));
+    println!("{}  {}", verdict.to_string().to_uppercase(), adapter.operator);
+    Ok(verdict)
+}

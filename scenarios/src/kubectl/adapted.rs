@@ -1,0 +1,35 @@
+//! The cluster of any operator, as its adapter reads it.
+//!
+//! Always holds: what the adapter does not read is not held against the operator.
+
+use chaos::observation::{Condition, Resource};
+use kube::api::DynamicObject;
+
+use crate::adapter::{Adapter, Expression};
+
+/// `usual` has what all kinds have by convention: metadata, phase and conditions.
+pub(super) fn resource(adapter: &Adapter, object: &DynamicObject, mut usual: Resource) -> Resource {
+    let (read, object) = (&adapter.read, serde_json::to_value(object).unwrap_or_default());
+    let count =
+        |it: &Expression| it.number(&object).and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
+    let text = |it: &Option<Expression>| it.as_ref()?.text(&object);
+    let kind = "Available".to_owned();
+    let said = usual.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
+    if let Some(holds) = read.available.as_ref().and_then(|it| it.holds(&object)) {
+        usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..said });
+    }
+    Resource {
+        wanted: count(&read.wanted),
+        ready: count(&read.ready),
+        version: read.version.text(&object).unwrap_or_default().trim_start_matches('v').to_owned(),
+        memory_limit: text(&read.memory),
+        volume_size: text(&read.volume),
+        observed_generation: read
+            .generation
+            .as_ref()
+            .map_or(Some(usual.generation), |it| it.number(&object)),
+        drilled: None,
+        awaits_approval: false,
+        ..usual
+    }
+}

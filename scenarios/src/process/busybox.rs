@@ -1,0 +1,174 @@
+//! Init containers that are scripts: they run as they are, in the busybox of this machine.
+//!
+//! Owns: such a container's root folder, and handing on what it wrote.
+//! Always holds: a script sees its pod's files and network, and of this machine busybox alone.
+
+use std::{
+    collections::BTreeMap,
+    env, fs, io,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use simulator::{
+    etcd::Glance,
+    kubernetes::runtime::{HttpProbe, StartFailed},
+    net::BoxFuture,
+    runtime::{Ended, Errand, Images, Process, Program, Start},
+    world::World,
+};
+use tempfile::TempDir;
+use tokio::sync::oneshot;
+
+use super::{
+    Enclosure,
+    bind::below,
+    bridge::Bridges,
+    container::{self, Launch, Owned},
+    enclosure::{SEARCHED, resolv_conf},
+    image,
+};
+
+/// The program on this machine.
+#[derive(Clone, Debug)]
+pub struct Busybox {
+    program: PathBuf,
+    applets: String,
+}
+
+impl Busybox {
+    /// # Errors
+    /// When there is none on the `PATH`.
+    pub fn find() -> io::Result<Self> {
+        let program = container::program("busybox", &env::var("PATH").unwrap_or_default())?;
+        let listed = Command::new(&program).arg("--list").output()?;
+        Ok(Self { program, applets: String::from_utf8_lossy(&listed.stdout).into_owned() })
+    }
+
+    /// It as an image of this world.
+    #[must_use]
+    pub fn image(&self, enclosure: &Enclosure, world: &World) -> Box<dyn Images> {
+        let disk = enclosure.disk().to_owned();
+        Box::new(Image { busybox: self.clone(), disk, bridges: Bridges::to(world) })
+    }
+
+    /// It takes the place of the one program in etcd's image: the name of a link tells it what to be.
+    fn unpack(&self, root: &Path, program: &Program) -> io::Result<()> {
+        image::unpack(root)?;
+        fs::write(root.join("etc/resolv.conf"), resolv_conf(&SEARCHED))?;
+        for folder in program.disks.keys().map(String::as_str).chain(["bin"]) {
+            fs::create_dir_all(inside(root, folder)?)?;
+        }
+        for (path, content) in &program.files {
+            let path = inside(root, path)?;
+            fs::create_dir_all(path.parent().unwrap_or(root))?;
+            fs::write(path, content)?;
+        }
+        self.applets.lines().try_for_each(|it| symlink(image::PROGRAM, root.join("bin").join(it)))
+    }
+}
+
+fn inside(root: &Path, path: &str) -> io::Result<PathBuf> {
+    if path.split('/').any(|part| part == "..") {
+        return Err(io::Error::other(format!("not modelled: `..` in {path}")));
+    }
+    Ok(below(root, path))
+}
+
+struct Image {
+    busybox: Busybox,
+    disk: PathBuf,
+    bridges: Bridges,
+}
+
+impl Images for Image {
+    fn start(&mut self, start: Start) -> Result<Box<dyn Process>, StartFailed> {
+        let failed = |error: io::Error| StartFailed {
+            reason: "RunContainerError".to_owned(),
+            message: error.to_string(),
+        };
+        Ok(Box::new(self.run(start).map_err(failed)?))
+    }
+}
+
+impl Image {
+    fn run(&self, Start { host, label, program, .. }: Start) -> io::Result<Script> {
+        let root = tempfile::tempdir_in(&self.disk)?;
+        self.busybox.unpack(root.path(), &program)?;
+        let usual = image::ENVIRONMENT.into_iter().chain([("HOSTNAME", label.as_str())]);
+        let usual = usual.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let launch = Launch {
+            network: self.bridges.open(host, None)?,
+            env: usual.chain(program.env).collect(),
+            hostname: label,
+            root: root.path().to_owned(),
+            binds: image::binds(&self.busybox.program)?,
+            argv: program.argv,
+        };
+        let (ended, exit) = oneshot::channel();
+        let process = launch.start(|_| (), move |code| _ = ended.send(code))?;
+        let owned = Owned(process.clone());
+        let work = async move {
+            let code = exit.await.unwrap_or(-1);
+            drop(owned);
+            Ended { code, words: String::new() }
+        };
+        let errand = Errand::start(&*self.bridges.net, host, Box::pin(work));
+        Ok(Script { errand, process, root, scratch: program.disks.into_keys().collect() })
+    }
+}
+
+struct Script {
+    errand: Errand,
+    process: container::Process,
+    root: TempDir,
+    /// Where the pod's scratch folders are mounted.
+    scratch: Vec<String>,
+}
+
+impl Process for Script {
+    fn terminate(&self) {
+        self.errand.terminate();
+    }
+
+    fn exited(&self) -> BoxFuture<i32> {
+        self.errand.exited()
+    }
+
+    fn glance(&self) -> Option<Glance> {
+        None
+    }
+
+    fn grow_database(&self, _: u64) -> bool {
+        false
+    }
+
+    fn status_at_once(&self, _: &HttpProbe) -> Option<u16> {
+        None
+    }
+
+    fn logs(&self) -> Vec<String> {
+        self.process.lines()
+    }
+
+    fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
+        let (mut files, mut folders) = (BTreeMap::new(), self.scratch.clone());
+        while let Some(folder) = folders.pop() {
+            for entry in
+                fs::read_dir(below(self.root.path(), &folder)).into_iter().flatten().flatten()
+            {
+                let path = format!("{folder}/{}", entry.file_name().display());
+                match entry.file_type() {
+                    Ok(kind) if kind.is_dir() => folders.push(path),
+                    Ok(kind) if kind.is_file() => {
+                        files.extend(fs::read(entry.path()).map(|it| (path, it)))
+                    }
+                    // A link would lead out of the container from here.
+                    _ => {}
+                }
+            }
+        }
+        files
+    }
+}

@@ -1,0 +1,86 @@
+//! What an operator's program finds around it: that of a pod, on the files of this machine.
+//!
+//! Always holds: of this process's environment it has `PATH` and `HOME` alone, so no proxy and no other cluster.
+
+use std::{
+    collections::BTreeMap,
+    env, fs, io,
+    net::SocketAddr,
+    os::{fd::OwnedFd, unix::process::CommandExt},
+    path::Path,
+    process::{Child, Command, Stdio},
+};
+
+use nix::mount::{MsFlags, mount};
+use serde_json::json;
+
+use super::{
+    container::isolate,
+    enclosure::{SEARCHED, resolv_conf},
+};
+use crate::world::NAMESPACE;
+
+const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const KUBECONFIG: &str = "/var/run/kubeconfig";
+const RESOLV_CONF: &str = "/var/run/resolv.conf";
+
+#[derive(Clone)]
+pub(super) struct OperatorPod {
+    pub(super) name: String,
+    /// A line for `sh`.
+    pub(super) command: String,
+    pub(super) environment: BTreeMap<String, String>,
+    pub(super) api_server: SocketAddr,
+}
+
+impl OperatorPod {
+    /// Call it on a thread that has nothing else to do: it is in the pod afterwards.
+    pub(super) fn spawn(
+        self,
+        network: &OwnedFd,
+        [stdin, stdout, stderr]: [Stdio; 3],
+    ) -> io::Result<Child> {
+        isolate(network, &self.name)?;
+        self.furnish()?;
+        let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
+        Command::new("/bin/sh")
+            .args(["-c", &self.command])
+            .env_clear()
+            .envs(inherited)
+            .envs([("KUBECONFIG", KUBECONFIG), ("POD_NAMESPACE", NAMESPACE)])
+            .envs([("POD_NAME", &self.name), ("HOSTNAME", &self.name)])
+            .envs(&self.environment)
+            .process_group(0)
+            .stdin(stdin)
+            .stdout(stdout)
+            .stderr(stderr)
+            .spawn()
+    }
+
+    fn furnish(&self) -> io::Result<()> {
+        let resolver = fs::canonicalize("/etc/resolv.conf")?;
+        mount(Some("run"), "/var/run", Some("tmpfs"), MsFlags::empty(), Some("mode=0755"))?;
+        fs::create_dir_all(ACCOUNT)?;
+        fs::write(Path::new(ACCOUNT).join("namespace"), NAMESPACE)?;
+        fs::write(Path::new(ACCOUNT).join("token"), "simulated")?;
+        fs::write(KUBECONFIG, self.kubeconfig())?;
+        fs::write(RESOLV_CONF, resolv_conf(&SEARCHED))?;
+        // With systemd-resolved it was in the folder that is empty now.
+        if let Some(folder) = resolver.parent().filter(|_| !resolver.exists()) {
+            fs::create_dir_all(folder)?;
+            fs::write(&resolver, "")?;
+        }
+        Ok(mount(Some(RESOLV_CONF), &resolver, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
+    }
+
+    fn kubeconfig(&self) -> String {
+        let context = json!({"cluster": "world", "user": "operator", "namespace": NAMESPACE});
+        let config = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "world",
+            "clusters": [{"name": "world", "cluster": {"server": format!("http://{}", self.api_server)}}],
+            "users": [{"name": "operator", "user": {}}],
+            "contexts": [{"name": "world", "context": context}],
+        });
+        config.to_string()
+    }
+}

@@ -1,0 +1,218 @@
+//! Anybody's operator, as a process that is a host of a simulated world.
+//!
+//! Owns: its lives, one after the other, and what it printed last.
+//! Always holds: it comes back a moment after each end, unless it is to stay away; an end that nobody here has seen to
+//! is told once. It ends with its handle.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    io,
+    net::SocketAddr,
+    sync::Arc,
+};
+
+use nix::sys::signal::Signal;
+use parking_lot::Mutex;
+use simulator::{
+    net::{Death, HostId},
+    world::{API_PORT, Counter, Tap, Wire, World},
+};
+use tokio::{
+    sync::{oneshot, watch},
+    task::AbortHandle,
+    time::sleep,
+};
+
+use super::{
+    bridge::Bridges,
+    container::{Owned, Process},
+    operator_pod::OperatorPod,
+};
+use crate::world::{COMES_BACK, Done, Program, Strike, UnderTest, lacks};
+
+/// Enough for the head of a panic in Go.
+const LINES: usize = 200;
+
+/// How it is run: lines for `sh`.
+#[derive(Clone, Debug)]
+pub struct Commands {
+    pub operator: String,
+    pub another_build: Option<String>,
+    pub environment: BTreeMap<String, String>,
+}
+
+pub struct OperatorProgram {
+    lives: Arc<Lives>,
+    supervisor: AbortHandle,
+}
+
+struct Lives {
+    world: World,
+    host: HostId,
+    commands: Commands,
+    wire: Option<Arc<dyn Wire>>,
+    counter: Counter,
+    stays_away: watch::Sender<bool>,
+    state: Mutex<State>,
+    lines: Arc<Mutex<VecDeque<String>>>,
+}
+
+#[derive(Default)]
+struct State {
+    process: Option<Owned>,
+    is_paused: bool,
+    was_killed: bool,
+    crash: Option<String>,
+}
+
+impl OperatorProgram {
+    /// Starts it on a host of its own; inside an [`Enclosure`](super::Enclosure) only.
+    ///
+    /// # Errors
+    /// When the world has no address left.
+    pub fn start(
+        world: &World,
+        commands: Commands,
+        wire: Option<Arc<dyn Wire>>,
+    ) -> io::Result<Self> {
+        let (world, host) = (world.clone(), world.net().add_host("operator")?);
+        let (counter, stays_away, state, lines) = Default::default();
+        let lives =
+            Arc::new(Lives { world, host, commands, wire, counter, stays_away, state, lines });
+        let supervisor = tokio::spawn(Arc::clone(&lives).supervise()).abort_handle();
+        Ok(Self { lives, supervisor })
+    }
+
+    fn end(&self) {
+        self.supervisor.abort();
+        self.lives.kill();
+    }
+}
+
+impl Drop for OperatorProgram {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
+impl Lives {
+    async fn supervise(self: Arc<Self>) {
+        let mut stays_away = self.stays_away.subscribe();
+        while stays_away.wait_for(|it| !it).await.is_ok() {
+            let end = match self.boot() {
+                Ok(exit) => format!("the operator ended with code {}", exit.await.unwrap_or(-1)),
+                Err(error) => format!("failed to start the operator: {error}"),
+            };
+            self.has_ended(end);
+            sleep(COMES_BACK).await;
+        }
+    }
+
+    fn boot(self: &Arc<Self>) -> io::Result<oneshot::Receiver<i32>> {
+        self.state.lock().was_killed = false;
+        let lives = Arc::downgrade(self);
+        let die = move || lives.upgrade().iter().for_each(|lives| lives.kill());
+        let tap = self.wire.clone().map(|wire| Tap::new(self.counter.clone(), wire, die));
+        let network = Bridges::to(&self.world).open(self.host, tap)?;
+        let pod = OperatorPod {
+            name: format!("operator-{}", self.host.0),
+            command: self.commands.operator.clone(),
+            environment: self.commands.environment.clone(),
+            api_server: SocketAddr::new(self.world.net().ip(self.world.api_host()), API_PORT),
+        };
+        let (trace, lines) = (self.world.trace().clone(), Arc::clone(&self.lines));
+        let on_line = move |line: &str| {
+            tracing::info!(target: "operator", "{line}");
+            trace.record("operator", line);
+            let mut lines = lines.lock();
+            if lines.len() == LINES {
+                lines.pop_front();
+            }
+            lines.push_back(line.to_owned());
+        };
+        let (ended, exit) = oneshot::channel();
+        let on_exit = move |code| _ = ended.send(code);
+        let process =
+            Process::start(move |streams| pod.spawn(&network, streams), on_line, on_exit)?;
+        let mut state = self.state.lock();
+        if state.is_paused {
+            process.signal_group(Signal::SIGSTOP);
+        }
+        state.process = Some(Owned(process));
+        Ok(exit)
+    }
+
+    fn has_ended(&self, how: String) {
+        self.world.net().kill(self.host, Death::Process);
+        let mut state = self.state.lock();
+        state.process = None;
+        if !state.was_killed {
+            state.crash = Some(how);
+        }
+    }
+
+    fn kill(&self) {
+        let mut state = self.state.lock();
+        (state.process, state.was_killed) = (None, true);
+        drop(state);
+        self.world.net().kill(self.host, Death::Process);
+    }
+}
+
+impl UnderTest for OperatorProgram {
+    fn host(&self) -> HostId {
+        self.lives.host
+    }
+
+    fn counter(&self) -> &Counter {
+        &self.lives.counter
+    }
+
+    fn crashed(&self) -> Option<String> {
+        self.lives.state.lock().crash.take()
+    }
+
+    fn is_dead(&self) -> bool {
+        self.lives.state.lock().was_killed
+    }
+
+    fn kill(&self) {
+        self.lives.kill();
+    }
+
+    fn keep_away(&self, away: bool) {
+        self.lives.stays_away.send_replace(away);
+    }
+
+    fn pause(&self, paused: bool) {
+        let mut state = self.lives.state.lock();
+        state.is_paused = paused;
+        if let Some(Owned(process)) = &state.process {
+            process.signal_group(if paused { Signal::SIGSTOP } else { Signal::SIGCONT });
+        }
+    }
+
+    fn program(&self) -> Option<&dyn Program> {
+        Some(self)
+    }
+}
+
+impl Program for OperatorProgram {
+    fn last_lines(&self) -> Vec<String> {
+        self.lives.lines.lock().iter().cloned().collect()
+    }
+
+    fn run_beside(&self, it: &Strike, another_build: bool) -> Done {
+        let mut commands = self.lives.commands.clone();
+        if another_build {
+            commands.operator = commands
+                .another_build
+                .take()
+                .ok_or_else(|| lacks(" (with --beside COMMAND it can)"))?;
+        }
+        let other = Self::start(&self.lives.world, commands, None);
+        let other = other.map_err(|error| lacks(&format!(": {error}")))?;
+        it.ends_by(move || other.end());
+        Ok(())
+    }
+}

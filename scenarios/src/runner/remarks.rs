@@ -1,0 +1,101 @@
+//! What is told of anybody's operator and not held against it.
+//!
+//! Always holds: without an adapter nothing is excused.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use chaos::{Observation, observation::ForbiddenAct};
+use simulator::kubernetes::api::resource::PODS;
+
+use super::{Run, Stopped};
+use crate::report::{Remarks, Verdict};
+
+const NOT_MODELLED: &str = "not modelled";
+
+/// Of a program's log: so many lines, and so many characters of each.
+const LAST_WORDS: (usize, usize) = (3, 500);
+
+#[derive(Default)]
+pub(super) struct Noted {
+    /// It went on calling when nothing was to do.
+    pub(super) is_restless: bool,
+    overstates_since: Option<Duration>,
+    overstated: Duration,
+}
+
+impl Noted {
+    pub(super) fn see(&mut self, look: &Observation) {
+        let running = look.pods.iter().filter(|pod| pod.running || pod.member.is_some()).count();
+        if look.hindered || look.resource.as_ref().is_none_or(|it| it.ready as usize <= running) {
+            self.overstates_since = None;
+            return;
+        }
+        let since = *self.overstates_since.get_or_insert(look.at);
+        self.overstated = self.overstated.max(look.at.saturating_sub(since));
+    }
+}
+
+impl Run<'_> {
+    /// Most operators end when they lose their lease or find no API server, and leave the rest to their kubelet.
+    pub(super) fn operator_has_ended(&mut self, reason: String) -> Result<(), Stopped> {
+        if self.user.world.program().is_none() || !self.user.hinders_the_operator() {
+            return Err(Stopped { verdict: Verdict::Crash, reason });
+        }
+        self.note(format!("{reason} under a fault, and is started again"));
+        Ok(())
+    }
+
+    /// The end of its log, without the frames of a stack.
+    pub(super) fn last_words(&self) -> Vec<String> {
+        let is_frame =
+            |line: &str| line.starts_with(char::is_whitespace) || !line.contains([' ', '{', '\t']);
+        let mut lines = self.log();
+        lines.retain(|line| !is_frame(line));
+        let panic = lines.iter().position(|line| line.starts_with("panic: "));
+        let last = lines.iter().skip(panic.unwrap_or(lines.len().saturating_sub(LAST_WORDS.0)));
+        let shown = |line: &String| format!("operator: {line:.*}", LAST_WORDS.1);
+        last.take(LAST_WORDS.0).map(shown).collect()
+    }
+
+    fn log(&self) -> Vec<String> {
+        self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
+    }
+
+    pub(super) async fn remarks(&self, ended: &Result<(), Stopped>) -> Option<Remarks> {
+        self.user.world.adapter()?;
+        let acts = self.user.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
+        let acts = acts.iter().filter_map(|act| match act {
+            ForbiddenAct::BlindDeletion(_) => Some("deletes by name, without the UID"),
+            ForbiddenAct::WriteStorm(_) => Some("writes one object over and over"),
+            ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
+        });
+        let unscored: BTreeSet<_> =
+            acts.chain(self.noted.is_restless.then_some("is not silent at rest")).collect();
+        let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
+        Some(Remarks {
+            left_out: Vec::new(),
+            unscored: unscored.into_iter().map(str::to_owned).collect(),
+            not_modelled: if is_stuck { self.not_modelled().await } else { None },
+            overstated_ms: u64::try_from(self.noted.overstated.as_millis()).unwrap_or(u64::MAX),
+        })
+    }
+
+    /// The simulation says so wherever it is asked: in events, on pods, in members' last words, in answers to the operator.
+    async fn not_modelled(&self) -> Option<String> {
+        let kubernetes = self.user.world.kubernetes()?;
+        let trace = kubernetes.trace().since(0).into_iter().map(|line| line.what);
+        let pods = kubernetes.with_api(|api| api.list(&PODS, None));
+        let statuses = pods.iter().flat_map(|pod| {
+            ["initContainerStatuses", "containerStatuses"].map(|it| pod["status"][it].as_array())
+        });
+        let waiting = statuses
+            .flatten()
+            .flatten()
+            .filter_map(|it| it["state"]["waiting"]["message"].as_str());
+        let warnings = self.warnings().await.into_iter().map(|(_, message)| message);
+        warnings
+            .chain(waiting.map(str::to_owned))
+            .chain(trace)
+            .find_map(|text| Some(format!("{:.200}", &text[text.find(NOT_MODELLED)?..])))
+    }
+}

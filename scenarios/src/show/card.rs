@@ -1,0 +1,123 @@
+//! Score cards, as text and as one page that has them side by side.
+//!
+//! Always holds: each failure has the line that runs it again.
+
+use std::collections::BTreeSet;
+
+use super::markup::escape;
+use crate::card::score::{Aspect, Card, Played};
+
+/// A few words for a run.
+#[must_use]
+pub fn in_short(run: &Played) -> String {
+    if run.not_judged.is_some() {
+        return "not judged".to_owned();
+    }
+    let took = format!("{} s", run.took_ms / 1000);
+    let end = if run.wrong.contains_key(&Aspect::GetsThere) { "does not get there" } else { &took };
+    let others = run.wrong.keys().filter(|it| **it != Aspect::GetsThere);
+    others.fold(end.to_owned(), |text, aspect| format!("{text}, fails on {}", aspect.name()))
+}
+
+fn findings(run: &Played) -> Vec<(&str, &String)> {
+    match &run.not_judged {
+        Some(why) => vec![("not judged", why)],
+        None => run.wrong.iter().map(|(aspect, what)| (aspect.name(), what)).collect(),
+    }
+}
+
+/// What went wrong comes first, so that the cards are what stays on the screen.
+#[must_use]
+pub fn text(cards: &[Card], setting: &str) -> String {
+    let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
+    let mut text = String::new();
+    for card in cards {
+        for run in card.runs.iter().filter(|run| !findings(run).is_empty()) {
+            text += &format!("{}, {}\n", card.operator, run.story);
+            text.extend(findings(run).into_iter().map(|(heading, what)| line(heading, what)));
+            text += &line("reproduce:", &run.reproduce);
+        }
+        for (story, sentence) in &card.not_offered {
+            text += &format!("{}, {story}: not offered: {sentence}\n", card.operator);
+        }
+    }
+    for card in cards {
+        text += &format!("\n{}\n", card.operator);
+        text.extend(card.lines().iter().map(|(heading, what)| line(heading, what)));
+    }
+    format!("{text}\n{setting}\n")
+}
+
+#[must_use]
+pub fn page(cards: &[Card], setting: &str) -> String {
+    let row = |heading: &str, cell: &dyn Fn(&Card) -> String| {
+        let cells =
+            cards.iter().map(|it| format!("<td><b>{}</b>{}</td>", escape(&it.operator), cell(it)));
+        format!("<tr><th>{}</th>{}</tr>\n", escape(heading), cells.collect::<String>())
+    };
+    let head = row("", &|card| escape(&card.operator));
+    let headings = Card::default().lines().into_iter().enumerate();
+    let sums: String = headings
+        .map(|(at, (heading, _))| row(heading, &|card| escape(&card.lines()[at].1)))
+        .collect();
+    let stories = cards
+        .iter()
+        .flat_map(|it| it.runs.iter().map(|run| &run.story).chain(it.not_offered.keys()));
+    let stories: String = BTreeSet::from_iter(stories)
+        .iter()
+        .map(|story| row(story, &|card| cell(card, story)))
+        .collect();
+    format!(
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width\">\n<title>Score cards</title>\n\
+         <style>{STYLE}</style>\n</head>\n<body>\n<h1>Score cards</h1>\n<p>{}</p>\n\
+         <table><thead>{head}</thead>\n{sums}</table>\n<h2>Stories</h2>\n\
+         <table><thead>{head}</thead>\n{stories}</table>\n</body>\n</html>\n",
+        escape(setting)
+    )
+}
+
+fn cell(card: &Card, story: &str) -> String {
+    if let Some(sentence) = card.not_offered.get(story) {
+        return format!("<span class=\"neither\">not offered: {}</span>", escape(sentence));
+    }
+    card.runs.iter().filter(|run| run.story == story).map(details).collect()
+}
+
+fn details(run: &Played) -> String {
+    let class = match (&run.not_judged, run.wrong.is_empty()) {
+        (Some(_), _) => "neither",
+        (None, true) => "pass",
+        (None, false) => "fail",
+    };
+    let found = findings(run)
+        .into_iter()
+        .map(|(heading, what)| format!("<p>{heading}: {}</p>", escape(what)));
+    let link = run.page.iter().map(|it| format!("<p><a href=\"{}\">the run</a></p>", escape(it)));
+    format!(
+        "<details><summary class=\"{class}\">{}</summary>{}<code>{}</code></details>",
+        in_short(run),
+        found.chain(link).collect::<String>(),
+        escape(&run.reproduce)
+    )
+}
+
+const STYLE: &str = "
+body { font: 14px/1.45 system-ui, sans-serif; margin: 1.5em; color: #1c1f23; background: #fff; }
+h1 { font-size: 1.4em; }
+table { width: 100%; table-layout: fixed; border-collapse: collapse; }
+thead { position: sticky; top: 0; background: #f4f5f7; font-weight: 700; }
+tr { border-bottom: 1px solid #dde; }
+th, td { padding: .25em .6em; text-align: left; vertical-align: top; overflow-wrap: anywhere; }
+td b { display: none; }
+summary { cursor: pointer; }
+code { font: 12px/1.45 ui-monospace, monospace; background: #f4f5f7; }
+.pass { color: #2c7a3f; }
+.fail { color: #c0262d; }
+.neither { color: #667; }
+@media (max-width: 800px) {
+  thead { display: none; }
+  th, td, td b { display: block; }
+  td b { font-weight: 400; font-size: .85em; color: #667; }
+}
+";

@@ -1,0 +1,105 @@
+//! Anybody's operator moves into a simulated Kubernetes.
+//!
+//! Owns: what it needs of this machine, its CRDs, and waiting until it is at work.
+//! Always holds: an operator that does not start is told with its last words, and no story begins.
+
+use std::{path::Path, sync::Arc, time::Duration};
+
+use serde_json::Value;
+use simulator::world::{Wire, World};
+use tokio::time::{Instant, sleep};
+
+use super::simulated::Started;
+use crate::{
+    adapter::{Adapter, Image, resource_of},
+    process::{Busybox, Commands, OperatorProgram},
+    reproduce,
+    world::{CannotBegin, Program, UnderTest},
+};
+
+const STARTS_WITHIN: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+const LAST_WORDS: usize = 10;
+
+#[derive(Debug)]
+pub struct Foreign {
+    pub(super) adapter: Arc<Adapter>,
+    /// Where its pods run scripts.
+    pub(super) busybox: Option<Busybox>,
+    commands: Commands,
+    definitions: Vec<Value>,
+}
+
+impl Foreign {
+    pub(super) fn find(
+        adapter: &Arc<Adapter>,
+        operator: &str,
+        beside: Option<&str>,
+    ) -> Result<Self, CannotBegin> {
+        let words = reproduce::split(operator).unwrap_or_default();
+        let program = words.iter().map(Path::new).find(|word| word.is_file());
+        let definitions = adapter.definitions(program.unwrap_or(Path::new("")));
+        let definitions = definitions.map_err(|why| CannotBegin(format!("failed to {why}")))?;
+        let busybox = adapter.images.values().any(|it| *it == Image::Busybox).then(Busybox::find);
+        let busybox = busybox.transpose().map_err(|why| {
+            CannotBegin(format!("failed to run busybox, which the adapter names: {why}; install it (Debian: busybox-static)"))
+        })?;
+        let commands = Commands {
+            operator: operator.to_owned(),
+            another_build: beside.map(str::to_owned),
+            environment: adapter.environment.clone(),
+        };
+        Ok(Self { adapter: Arc::clone(adapter), busybox, commands, definitions })
+    }
+
+    pub(super) async fn start(&self, world: &World, wire: Arc<dyn Wire>) -> Started {
+        for definition in &self.definitions {
+            let name = &definition["metadata"]["name"];
+            let installed =
+                world.with_api(|api| api.install(world.clock().now(), definition.clone()));
+            installed.map_err(|why| CannotBegin(format!("failed to install {name}: {why}")))?;
+        }
+        let operator = OperatorProgram::start(world, self.commands.clone(), Some(wire));
+        let operator =
+            operator.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
+        if let Err(why) = self.is_at_work(world, &operator).await {
+            let lines = operator.last_lines();
+            let last = lines.iter().skip(lines.len().saturating_sub(LAST_WORDS));
+            let failed = format!("failed to run `{}`: {why}", self.commands.operator);
+            return Err(CannotBegin(last.fold(failed, |text, line| text + "\n  " + line)));
+        }
+        Ok(Arc::new(operator))
+    }
+
+    /// Waits until it has asked for its clusters.
+    async fn is_at_work(&self, world: &World, operator: &OperatorProgram) -> Result<(), String> {
+        let (kind, began) = (resource_of(Some(&self.adapter)), Instant::now());
+        loop {
+            let served = world.with_api(|api| api.resource_of_kind(&kind.api_version, &kind.kind));
+            let calls = operator.counter().calls().kubernetes;
+            let missing = match served {
+                None => format!(
+                    "nobody has installed {} of {}: see `install` and `cluster` of the adapter",
+                    kind.kind, kind.api_version
+                ),
+                Some(served) if served.plural != kind.plural => {
+                    return Err(format!(
+                        "the adapter needs `plural: {}` in `cluster`",
+                        served.plural
+                    ));
+                }
+                Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
+                Some(_) => {
+                    format!("it has not asked the API server of KUBECONFIG for {}", kind.plural)
+                }
+            };
+            if let Some(end) = operator.crashed() {
+                return Err(end);
+            }
+            if began.elapsed() > STARTS_WITHIN {
+                return Err(format!("after {} s {missing}", STARTS_WITHIN.as_secs()));
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}

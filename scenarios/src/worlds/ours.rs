@@ -1,0 +1,91 @@
+//! This build's operator, in the process of a simulated world.
+//!
+//! Owns: bringing it back after each death, and the habits of one with a planted bug.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use simulator::{
+    net::{Death, HostId, Net},
+    world::{Counter, Ended, Operator, Wire, World, operator_options},
+};
+use tokio::{task::JoinSet, time::sleep};
+
+use super::simulated::Started;
+use crate::{
+    planted::{How, Plant, habit},
+    world::{COMES_BACK, CannotBegin, NAMESPACE, UnderTest},
+};
+
+struct Ours {
+    operator: Operator,
+    net: Arc<dyn Net>,
+    stays_away: Arc<AtomicBool>,
+    /// What goes on for as long as it is there.
+    _tasks: JoinSet<()>,
+}
+
+pub(super) fn start(
+    world: &World,
+    planted: Option<&'static Plant>,
+    wire: Arc<dyn Wire>,
+) -> Started {
+    world.install_crd().map_err(|why| CannotBegin(format!("failed to install the CRD: {why}")))?;
+    let operator = world.start_operator_on(operator_options(), Some(wire));
+    let operator =
+        operator.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
+    let (mut tasks, stays_away) = (JoinSet::new(), Arc::default());
+    if let Some(How::Besides(slips)) = planted.map(|plant| plant.how) {
+        tasks.spawn(habit::live(slips, world.clone(), operator.clone(), NAMESPACE));
+    }
+    tasks.spawn(bring_back(operator.clone(), Arc::clone(&stays_away)));
+    Ok(Arc::new(Ours { operator, net: Arc::clone(world.net()), stays_away, _tasks: tasks }))
+}
+
+async fn bring_back(operator: Operator, stays_away: Arc<AtomicBool>) {
+    loop {
+        operator.killed().await;
+        sleep(COMES_BACK).await;
+        restart(&operator, &stays_away);
+    }
+}
+
+fn restart(operator: &Operator, stays_away: &AtomicBool) {
+    if operator.ended() == Some(Ended::Killed) && !stays_away.load(Ordering::Relaxed) {
+        operator.restart(operator_options());
+    }
+}
+
+impl UnderTest for Ours {
+    fn host(&self) -> HostId {
+        self.operator.host()
+    }
+
+    fn counter(&self) -> &Counter {
+        self.operator.counter()
+    }
+
+    fn crashed(&self) -> Option<String> {
+        let has_stopped = self.operator.ended() == Some(Ended::Stopped);
+        has_stopped.then(|| "the operator stopped without being asked to".to_owned())
+    }
+
+    fn is_dead(&self) -> bool {
+        self.operator.ended().is_some()
+    }
+
+    fn kill(&self) {
+        self.operator.kill(Death::Process);
+    }
+
+    fn keep_away(&self, away: bool) {
+        self.stays_away.store(away, Ordering::Relaxed);
+        restart(&self.operator, &self.stays_away);
+    }
+
+    fn pause(&self, paused: bool) {
+        if paused { self.net.pause(self.host()) } else { self.net.resume(self.host()) }
+    }
+}

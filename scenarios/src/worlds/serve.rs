@@ -1,0 +1,45 @@
+//! The world `serve`: all that `sim` has, in real time, around an operator that is a program.
+//!
+//! Always holds: the seed decides what the world draws, not what the operator does when.
+
+use std::io;
+
+use simulator::{
+    determinism::Simulation,
+    net::in_real_time,
+    runtime::StandIn,
+    world::{SimWorld, WorldOptions},
+};
+
+use super::{foreign::Foreign, simulated, simulated_pods::Pods};
+use crate::{
+    adapter::Image,
+    process::Enclosure,
+    run::{Ran, Request, Tell},
+    world::{CannotBegin, SimPods},
+};
+
+pub(super) fn run(
+    enclosure: &Enclosure,
+    foreign: &Foreign,
+    request: &Request,
+    tell: Tell<'_>,
+) -> Result<Ran, CannotBegin> {
+    let cannot = |error: io::Error| CannotBegin(format!("failed to start the world: {error}"));
+    let body = async |simulation: Simulation| {
+        let options = WorldOptions {
+            places: request.scenario.surroundings.places,
+            ..WorldOptions::new(simulation.seed.derive("world"))
+        };
+        let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(cannot)?;
+        for (image, does) in &foreign.adapter.images {
+            let busybox = foreign.busybox.as_ref().filter(|_| *does == Image::Busybox);
+            let scripts = busybox.map(|it| StandIn::Prepares(it.image(enclosure, &sim.world)));
+            sim.pods.stand_in(image, scripts.unwrap_or(StandIn::Idles));
+        }
+        let pods = Pods::Simulated(SimPods::of(&sim, simulation.net.clone()));
+        let start = async |wire| foreign.start(&sim.world, wire).await;
+        simulated::run(&sim.world, pods, start, request, tell).await
+    };
+    in_real_time(request.seed, body).map_err(cannot).flatten()
+}
