@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use etcd_client::{Error, GetOptions};
+use etcd_client::{Error, GetOptions, Txn, TxnOp, TxnOpResponse};
 use tokio::time::Instant;
 
 use super::{History, Put};
@@ -43,6 +43,9 @@ pub struct Unreadable {
 /// cluster may just be restarting.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// etcd allows 128 operations in a transaction by default.
+const AT_ONCE: usize = 100;
+
 /// Reads every acknowledged write of the history back.
 ///
 /// # Errors
@@ -50,16 +53,42 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub async fn read_back(history: &History, door: &dyn Door) -> Result<ReadBack, Unreadable> {
     let mut connection = Connection::new(u32::MAX);
     let mut result = ReadBack::default();
-    for (put, revision) in history.acknowledged() {
-        match value_at(&mut connection, door, put, revision).await? {
-            Answer::Compacted => result.compacted += 1,
-            Answer::Value(value) if value.as_deref() == Some(put.value.as_bytes()) => {
-                result.found += 1;
+    let all: Vec<(&Put, i64)> = history.acknowledged().collect();
+    for writes in all.chunks(AT_ONCE) {
+        if are_all_there(&mut connection, door, writes).await {
+            result.found += writes.len() as u64;
+            continue;
+        }
+        for &(put, revision) in writes {
+            match value_at(&mut connection, door, put, revision).await? {
+                Answer::Compacted => result.compacted += 1,
+                Answer::Value(value) if value.as_deref() == Some(put.value.as_bytes()) => {
+                    result.found += 1;
+                }
+                Answer::Value(value) => result.lost.push(lost(put, revision, value.as_deref())),
             }
-            Answer::Value(value) => result.lost.push(lost(put, revision, value.as_deref())),
         }
     }
     Ok(result)
+}
+
+/// Asks for many in one round of consensus. Whatever is amiss is left to asking one by one.
+async fn are_all_there(
+    connection: &mut Connection,
+    door: &dyn Door,
+    writes: &[(&Put, i64)],
+) -> bool {
+    let reads = writes.iter().map(|(put, revision)| {
+        TxnOp::get(put.key.clone(), Some(GetOptions::new().with_revision(*revision)))
+    });
+    let reads = Txn::new().and_then(reads.collect::<Vec<_>>());
+    let asked = async |client: &mut etcd_client::Client| client.txn(reads).await;
+    let answers = connection.ask(door, asked).await.map(|it| it.op_responses()).unwrap_or_default();
+    let values = answers.iter().map(|answer| match answer {
+        TxnOpResponse::Get(found) => found.kvs().first().map(|it| it.value()),
+        _ => None,
+    });
+    values.eq(writes.iter().map(|(put, _)| Some(put.value.as_bytes())))
 }
 
 fn lost(put: &Put, revision: i64, value: Option<&[u8]>) -> Violation {
