@@ -9,6 +9,7 @@ change:
   size: {spec: {replicas: "${size}"}}
 read:
   wanted: object.spec.replicas
+  target: object.status.observed.replicas
   version: object.spec.version
   generation: object.status.conditions[0].observedGeneration
   ready: object.status.readyMembers

@@ -18,5 +18,5 @@ read:
   ready: object.status.readyReplicas
   available: object.status.conditions.exists(c, c.type == "Available" && c.status == "True")
 pods: pod.metadata.labels["controller"] == name
-deployed: control-plane=controller-manager
-cannot: [volumes deleted with it, scale to 0, delete the disruption budget]
+deployed: app.kubernetes.io/name=etcd-operator,control-plane=controller-manager
+cannot: [volumes deleted with it, downgrades, scale to 0, delete the disruption budget]

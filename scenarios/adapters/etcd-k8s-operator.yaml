@@ -18,5 +18,5 @@ read:
   available: object.status.phase == "Running"
 pods: pod.metadata.labels["app.kubernetes.io/instance"] == name
 images: {busybox: busybox, nicolaka/netshoot: idles}
-deployed: control-plane=controller-manager
-cannot: [volumes deleted with it, delete the disruption budget]
+deployed: app.kubernetes.io/name=etcd-k8s-operator
+cannot: [volumes stay when it is deleted, scale to 4, delete the disruption budget]

@@ -72,6 +72,7 @@ pub struct Read {
     pub wanted: Expression,
     pub version: Expression,
     pub ready: Expression,
+    pub target: Option<Expression>,
     pub generation: Option<Expression>,
     pub available: Option<Expression>,
     pub memory: Option<Expression>,
@@ -104,9 +105,11 @@ impl Change {
 impl Adapter {
     /// Each expression with its key.
     pub fn expressions(&self) -> impl Iterator<Item = (&'static str, &Expression)> {
-        let Read { wanted, version, ready, generation, available, memory, volume } = &self.read;
+        let Read { wanted, target, version, ready, generation, available, memory, volume } =
+            &self.read;
         let all = [
             ("read.wanted", Some(wanted)),
+            ("read.target", target.as_ref()),
             ("read.version", Some(version)),
             ("read.generation", generation.as_ref()),
             ("read.ready", Some(ready)),

@@ -12,6 +12,7 @@ use crate::{
     },
 };
 
+const DOWNGRADES: &str = "downgrades";
 const VOLUMES_GO: &str = "volumes deleted with it";
 const VOLUMES_STAY: &str = "volumes stay when it is deleted";
 
@@ -83,7 +84,8 @@ fn needs(deed: &Deed) -> Option<Option<Change>> {
 pub fn offered(adapter: &Adapter, scenario: &Scenario) -> Result<Offered, NotOffered> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    if let Some(sentence) = ours_alone(scenario).or(size) {
+    let back = (cannot(adapter, DOWNGRADES) && goes_back(scenario)).then(|| DOWNGRADES.to_owned());
+    if let Some(sentence) = ours_alone(scenario).or(size).or(back) {
         return Err(NotOffered(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
@@ -120,6 +122,14 @@ pub fn offered(adapter: &Adapter, scenario: &Scenario) -> Result<Offered, NotOff
         scenario.finally.extract_if(.., |it| !is_judged(adapter, it)).map(|it| it.to_string()),
     );
     Ok(Offered { scenario, undone, unjudged })
+}
+
+fn goes_back(scenario: &Scenario) -> bool {
+    let versions = instructions(scenario).filter_map(|instruction| match instruction {
+        Instruction::Do(Action::User(deed)) => deed.version(),
+        _ => None,
+    });
+    ![scenario.cluster.version].into_iter().chain(versions).is_sorted()
 }
 
 fn is_done(adapter: &Adapter, action: &Action) -> bool {
@@ -182,7 +192,7 @@ fn begins_with(sentence: &str, words: &str) -> bool {
 pub fn unknown(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
         let rows = actions::rows().map(|row| row.words).chain(faults::rows().map(|row| row.words));
-        rows.chain([VOLUMES_GO, VOLUMES_STAY, "expect <what>"]).any(|sentence| {
+        rows.chain([DOWNGRADES, VOLUMES_GO, VOLUMES_STAY, "expect <what>"]).any(|sentence| {
             let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
             begins_with(sentence, words) || before_a_slot.is_some_and(|it| begins_with(words, it))
         })

@@ -1,7 +1,8 @@
 //! How an operator did: each run, and the lines that sum them up.
 //!
 //! Owns: what each judge counts as.
-//! Always holds: a run that could not be judged is told, and counts neither for the operator nor against it.
+//! Always holds: a run that the world could not bring to its end is no failure to get there; a rule that was broken
+//! before that counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,9 +60,11 @@ pub struct Played {
     pub seed: u64,
     /// The first thing that was wrong, of each aspect.
     pub wrong: BTreeMap<Aspect, String>,
-    /// Why it says nothing of the operator.
+    /// Why it does not tell whether the operator gets there.
     pub not_judged: Option<String>,
     pub remarks: Remarks,
+    /// Faults that waited for something that this operator did not do.
+    pub never_came: Vec<String>,
     pub took_ms: u64,
     pub longest_stall_ms: u64,
     pub reproduce: String,
@@ -96,6 +99,10 @@ impl Played {
         }
         self.remarks = serde_json::from_value(report["remarks"].clone()).unwrap_or_default();
         self.not_judged = self.remarks.not_modelled.clone().or(self.not_judged);
+        if self.not_judged.is_some() {
+            self.wrong.remove(&Aspect::GetsThere);
+        }
+        self.never_came = items("never_came").map(text).collect();
         self.took_ms = report["world_ms"].as_u64().unwrap_or_default();
         self.longest_stall_ms = report["traffic"]["longest_stall_ms"].as_u64().unwrap_or_default();
         self
@@ -119,8 +126,13 @@ impl Card {
     /// Headings, each with what there is to say.
     #[must_use]
     pub fn lines(&self) -> Vec<(&'static str, String)> {
-        let runs = self.judged().count();
-        let wrong = |aspect| self.judged().filter(|run| run.wrong.contains_key(&aspect)).count();
+        let runs =
+            self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
+        let unread = match self.judged().filter(|run| run.remarks.unread).count() {
+            0 => String::new(),
+            unread => format!("; could not be read back in {unread}"),
+        };
+        let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
         let longest =
             |of: fn(&Played) -> u64| self.judged().map(of).max().unwrap_or(0) as f64 / 1000.0;
         let (gap, false_for) =
@@ -132,7 +144,7 @@ impl Card {
             self.runs.iter().flat_map(|it| &it.remarks.unscored).map(String::as_str).collect();
         let unscored = Vec::from_iter(unscored).join("; ");
         vec![
-            line(Aspect::Data, "lost or put at risk", ""),
+            line(Aspect::Data, "lost or put at risk", &unread),
             line(
                 Aspect::Service,
                 "quorum put at risk",
@@ -146,7 +158,7 @@ impl Card {
             ),
             line(Aspect::Manners, "left something behind or touched what is not its own", ""),
             ("not offered", format!("{} of the stories", self.not_offered.len())),
-            ("not judged", format!("{} of the runs", self.runs.len() - runs)),
+            ("not judged", format!("{} of the runs", self.runs.len() - self.judged().count())),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]
     }
@@ -184,6 +196,14 @@ mod tests {
         for (rule, _) in ASPECTS.iter().filter(|(it, _)| !it.starts_with('`')) {
             assert!(watch.names().any(|name| name.starts_with(rule)), "{rule}");
         }
+    }
+
+    #[test]
+    fn lost_data_counts_however_the_run_ends() {
+        let lost = json!([{"invariant": "no acknowledged write is lost", "evidence": "e"}]);
+        let run = played("a", &json!({"violations": lost, "steps": [{"failed": "nobody to hit"}]}));
+        let lines = Card { runs: vec![run], ..Card::default() }.lines();
+        assert_eq!(lines[0].1, "lost or put at risk in 1 of 1 runs");
     }
 
     #[test]

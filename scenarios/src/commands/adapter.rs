@@ -43,8 +43,8 @@ pub(super) fn try_out(options: &TryAdapter) -> Result<Verdict, CommandFailed> {
         let Reading { last, has_said } = expression.reading();
         let last =
             last.map_or("there was nothing to read".to_owned(), |it| it.unwrap_or_else(|why| why));
-        // This cluster asks for no limit.
-        if has_said || key == "read.memory" {
+        // This cluster asks for no limit, and loses no member.
+        if has_said || ["read.memory", "read.target"].contains(&key) {
             println!("{key:<16} {last}");
         } else {
             println!("{key:<16} NEVER: {last}");

@@ -49,19 +49,28 @@ struct Planned {
 
 pub(super) fn card(options: &cli::Card) -> Result<Verdict, CommandFailed> {
     let (mut cards, runs) = plan(options, &stories(options)?)?;
-    keep(options, &cards, runs.len()).map_err(CommandFailed::into_bad_input)?;
+    let all = runs.len();
+    // The page of the last time stays until there is a run to show.
+    if !options.html.as_deref().is_some_and(Path::is_file) {
+        keep(options, &cards, all).map_err(CommandFailed::into_bad_input)?;
+    }
     let runtime = stop_signal::listen()
         .and_then(|()| tokio::runtime::Builder::new_current_thread().enable_all().build());
-    let left = runtime.map_err(cannot)?.block_on(play_all(options, &mut cards, runs))?;
+    let ended = runtime.map_err(cannot)?.block_on(play_all(options, &mut cards, runs));
+    let left = all - cards.iter().map(|card| card.runs.len()).sum::<usize>();
+    if left == all && ended.is_err() {
+        return ended.map(|()| Verdict::Crash);
+    }
     if options.json {
         println!("{:#}", json!({"setting": setting(options, left), "cards": cards}));
     } else {
         print!("{}", show::card::text(&cards, &setting(options, left)));
     }
+    ended?;
     if let Some(signal) = stop_signal::received() {
         return Err(CommandFailed::StoppedBy(signal));
     }
-    let wrong = cards.iter().flat_map(Card::judged).flat_map(|run| run.wrong.keys());
+    let wrong = cards.iter().flat_map(|card| &card.runs).flat_map(|run| run.wrong.keys());
     let verdicts =
         wrong.map(|it| if *it == Aspect::GetsThere { Verdict::Liveness } else { Verdict::Safety });
     let is_blank = cards.iter().any(|card| card.judged().next().is_none());
@@ -96,10 +105,11 @@ fn plan(
         let adapter = any_operator::adapter(path)?;
         let mut card = Card { operator: adapter.operator.clone(), ..Card::default() };
         for story in stories {
-            // Without what it is about, a story would pass and tell nothing.
-            match offered(&adapter, &story.scenario)
-                .map_or_else(|it| Some(it.0), |it| it.undone.into_iter().next())
-            {
+            // Without what it is about, a story would pass and tell nothing. Edits by hand are of what is there.
+            match offered(&adapter, &story.scenario).map_or_else(
+                |it| Some(it.0),
+                |it| it.undone.into_iter().find(|it| !it.ends_with("by hand")),
+            ) {
                 Some(sentence) => drop(card.not_offered.insert(story.name.clone(), sentence)),
                 None => (1..=options.seeds).for_each(|seed| {
                     runs.push(planned(options, index, (&story.name, seed), runs.len()))
@@ -145,12 +155,11 @@ fn planned(options: &cli::Card, card: usize, (story, seed): (&str, u64), number:
     Planned { card, words, page, played }
 }
 
-/// Gives the number of runs that a signal has left unmade.
 async fn play_all(
     options: &cli::Card,
     cards: &mut [Card],
     runs: Vec<Planned>,
-) -> Result<usize, CommandFailed> {
+) -> Result<(), CommandFailed> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_A_CORE, usize::from));
     eprintln!("{left} runs in real time, {jobs} at once");
@@ -162,8 +171,20 @@ async fn play_all(
     while left > 0 && stop_signal::received().is_none() {
         let Ok(Some(ended)) = timeout(HEARS_SIGNALS, ending.next()).await else { continue };
         let (index, played) = ended?;
-        left -= 1;
         let card = &mut cards[index];
+        // Ctrl-C ends the runs too.
+        if stop_signal::received().is_some() {
+            break;
+        }
+        // An operator that does not start will not start for the next story either.
+        if let Some(why) = played
+            .not_judged
+            .as_ref()
+            .filter(|it| card.runs.is_empty() && it.starts_with("error: "))
+        {
+            return Err(CommandFailed::Cannot(why.clone()));
+        }
+        left -= 1;
         eprintln!(
             "{left:>4} to go  {}, {}: {}",
             card.operator,
@@ -174,7 +195,7 @@ async fn play_all(
         card.runs.sort_by_key(|run| (run.story.clone(), run.seed));
         keep(options, cards, left)?;
     }
-    Ok(left)
+    Ok(())
 }
 
 async fn play(

@@ -60,13 +60,34 @@ impl RunNamespace {
         Ok(entered)
     }
 
-    /// Takes down what the run made, and waits until it is gone.
+    /// A cluster of the story's name would be taken for the run's own, and deleted at its end.
+    pub(crate) async fn has_room_for(
+        &self,
+        cluster: &str,
+        adapter: Option<&Adapter>,
+    ) -> Result<(), CannotBegin> {
+        if self.ours {
+            return Ok(());
+        }
+        let why = match cluster_api(self.kube.clone(), &self.name, adapter).get(cluster).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
+            Err(error) => chain(&error),
+            Ok(_) => {
+                format!("a cluster `{cluster}` is there already; name another namespace, or none")
+            }
+        };
+        Err(CannotBegin(format!("failed to run in {}: {why}", self.name)))
+    }
+
+    /// Takes down what the run made, and waits until it is gone. `made` has the names of what has claims besides
+    /// the cluster.
     ///
     /// # Errors
     /// Says what could not be taken down, and how to do it by hand.
     pub(crate) async fn leave(
         &self,
         cluster: &str,
+        made: &[&str],
         adapter: Option<&Adapter>,
     ) -> Result<(), String> {
         let by_hand = if self.ours {
@@ -74,7 +95,7 @@ impl RunNamespace {
         } else {
             format!("kubectl delete -n {} etcdcluster {cluster}", self.name)
         };
-        let why = match timeout(LEAVING, self.take_down(cluster, adapter)).await {
+        let why = match timeout(LEAVING, self.take_down(cluster, made, adapter)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => chain(&error),
             Err(_) => format!("it is not gone after {} s", LEAVING.as_secs()),
@@ -82,7 +103,12 @@ impl RunNamespace {
         Err(format!("failed to clean up: {why}; by hand: `{by_hand}`"))
     }
 
-    async fn take_down(&self, cluster: &str, adapter: Option<&Adapter>) -> Result<(), kube::Error> {
+    async fn take_down(
+        &self,
+        cluster: &str,
+        made: &[&str],
+        adapter: Option<&Adapter>,
+    ) -> Result<(), kube::Error> {
         if self.ours {
             let namespaces: Api<Namespace> = Api::all(self.kube.clone());
             gone(namespaces.delete(&self.name, &DeleteParams::default()).await)?;
@@ -102,7 +128,9 @@ impl RunNamespace {
         }
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
         for (uid, name) in self.claims().await? {
-            if !self.before.contains(&uid) {
+            // Others may have made claims there meanwhile.
+            let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
+            if !self.before.contains(&uid) && made.iter().chain([&cluster]).any(is_named) {
                 gone(claims.delete(&name, &DeleteParams::default()).await)?;
             }
         }

@@ -9,6 +9,7 @@ use std::{
     io,
     net::SocketAddr,
     sync::Arc,
+    time::Duration,
 };
 
 use nix::sys::signal::Signal;
@@ -20,7 +21,7 @@ use simulator::{
 use tokio::{
     sync::{oneshot, watch},
     task::AbortHandle,
-    time::sleep,
+    time::{Instant, sleep},
 };
 
 use super::{
@@ -28,10 +29,13 @@ use super::{
     container::{Owned, Process},
     operator_pod::OperatorPod,
 };
-use crate::world::{COMES_BACK, Done, Program, Strike, UnderTest, lacks};
+use crate::world::{COMES_BACK, Calls, Done, Program, Strike, UnderTest, lacks};
 
 /// Enough for the head of a panic in Go.
 const LINES: usize = 200;
+
+/// controller-runtime waits 15 s for the Lease of its last life, and asks every 2 s or so.
+const WAITS_FOR_ITS_LEASE: Duration = Duration::from_secs(20);
 
 /// How it is run: lines for `sh`.
 #[derive(Clone, Debug)]
@@ -62,6 +66,8 @@ struct State {
     process: Option<Owned>,
     is_paused: bool,
     was_killed: bool,
+    /// When it was killed last, and how often it had written by then.
+    last_death: Option<(Instant, u64)>,
     crash: Option<String>,
 }
 
@@ -142,6 +148,10 @@ impl Lives {
         Ok(exit)
     }
 
+    fn writes(&self) -> u64 {
+        Calls::from(&self.counter).writes()
+    }
+
     fn has_ended(&self, how: String) {
         self.world.net().kill(self.host, Death::Process);
         let mut state = self.state.lock();
@@ -154,6 +164,7 @@ impl Lives {
     fn kill(&self) {
         let mut state = self.state.lock();
         (state.process, state.was_killed) = (None, true);
+        state.last_death = Some((Instant::now(), self.writes()));
         drop(state);
         self.world.net().kill(self.host, Death::Process);
     }
@@ -173,7 +184,11 @@ impl UnderTest for OperatorProgram {
     }
 
     fn is_dead(&self) -> bool {
-        self.lives.state.lock().was_killed
+        let state = self.lives.state.lock();
+        let stands_by = |(at, writes): (Instant, u64)| {
+            at.elapsed() < WAITS_FOR_ITS_LEASE && writes == self.lives.writes()
+        };
+        state.was_killed || state.last_death.is_some_and(stands_by)
     }
 
     fn kill(&self) {

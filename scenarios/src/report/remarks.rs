@@ -11,6 +11,8 @@ pub struct Remarks {
     pub unscored: Vec<String>,
     /// What it needed of a world that lacks it, where it did not get there.
     pub not_modelled: Option<String>,
+    /// Whether nobody could be asked for the acknowledged writes at the end.
+    pub unread: bool,
     /// Longest time for which its status said more ready members than pods ran.
     pub overstated_ms: u64,
 }

@@ -414,6 +414,9 @@ impl Run<'_> {
         if let Err(stopped) = self.heal().await {
             self.note(format!("not healed: {}", stopped.reason));
         }
+        if ended.is_err() {
+            self.read_back_all_the_same().await;
+        }
         self.stop_traffic().await;
         let violations = self.violations();
         let seen_before = self.watch.violations();

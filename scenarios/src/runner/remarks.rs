@@ -19,6 +19,7 @@ const LAST_WORDS: (usize, usize) = (3, 500);
 pub(super) struct Noted {
     /// It went on calling when nothing was to do.
     pub(super) is_restless: bool,
+    unread: bool,
     overstates_since: Option<Duration>,
     overstated: Duration,
 }
@@ -43,6 +44,16 @@ impl Run<'_> {
         }
         self.note(format!("{reason} under a fault, and is started again"));
         Ok(())
+    }
+
+    /// A card tells of the data also where a story did not get as far as that.
+    pub(super) async fn read_back_all_the_same(&mut self) {
+        if self.user.world.program().is_some() && self.settled_history.is_empty() {
+            match self.user.read_back(&self.history()).await {
+                Ok(read) => self.settled_history.extend(read.lost.into_iter().take(1)),
+                Err(_) => self.noted.unread = true,
+            }
+        }
     }
 
     /// The end of its log, without the frames of a stack.
@@ -76,6 +87,7 @@ impl Run<'_> {
             left_out: Vec::new(),
             unscored: unscored.into_iter().map(str::to_owned).collect(),
             not_modelled: if is_stuck { self.not_modelled().await } else { None },
+            unread: self.noted.unread,
             overstated_ms: u64::try_from(self.noted.overstated.as_millis()).unwrap_or(u64::MAX),
         })
     }

@@ -10,20 +10,20 @@ use crate::card::score::{Aspect, Card, Played};
 /// A few words for a run.
 #[must_use]
 pub fn in_short(run: &Played) -> String {
-    if run.not_judged.is_some() {
-        return "not judged".to_owned();
-    }
-    let took = format!("{} s", run.took_ms / 1000);
-    let end = if run.wrong.contains_key(&Aspect::GetsThere) { "does not get there" } else { &took };
+    let end = match (&run.not_judged, run.wrong.contains_key(&Aspect::GetsThere)) {
+        (Some(_), _) => "not judged".to_owned(),
+        (None, true) => "does not get there".to_owned(),
+        (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
+        (None, false) => format!("{} s, and a fault never came", run.took_ms / 1000),
+    };
     let others = run.wrong.keys().filter(|it| **it != Aspect::GetsThere);
-    others.fold(end.to_owned(), |text, aspect| format!("{text}, fails on {}", aspect.name()))
+    others.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
 }
 
 fn findings(run: &Played) -> Vec<(&str, &String)> {
-    match &run.not_judged {
-        Some(why) => vec![("not judged", why)],
-        None => run.wrong.iter().map(|(aspect, what)| (aspect.name(), what)).collect(),
-    }
+    let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
+    let never_came = run.never_came.iter().map(|fault| ("never came", fault));
+    wrong.chain(run.not_judged.iter().map(|why| ("not judged", why))).chain(never_came).collect()
 }
 
 /// What went wrong comes first, so that the cards are what stays on the screen.
@@ -86,9 +86,9 @@ fn cell(card: &Card, story: &str) -> String {
 
 fn details(run: &Played) -> String {
     let class = match (&run.not_judged, run.wrong.is_empty()) {
-        (Some(_), _) => "neither",
+        (Some(_), true) => "neither",
         (None, true) => "pass",
-        (None, false) => "fail",
+        (_, false) => "fail",
     };
     let found = findings(run)
         .into_iter()

@@ -50,6 +50,9 @@ pub(crate) use edits::{BUDGETS, CONFIG_MAPS, SECRETS, SERVICES, STATEFUL_SETS};
 pub use objects::Own;
 pub use runs::Leftovers;
 
+/// Names of what a user makes that has volume claims, besides clusters.
+pub(crate) const WITH_CLAIMS: [&str; 2] = [BACKUPS, elsewhere::NAME];
+
 /// A user in a world.
 pub struct User {
     pub(crate) world: Arc<dyn World>,

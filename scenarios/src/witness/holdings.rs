@@ -98,7 +98,13 @@ impl Objects {
             claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
             volumes: api.list(&PERSISTENT_VOLUMES, None),
             nodes: api.list(&NODES, None),
-            wanted: adapter.read.wanted.number(&cluster),
+            wanted: adapter
+                .read
+                .target
+                .iter()
+                .chain([&adapter.read.wanted])
+                .filter_map(|it| it.number(&cluster))
+                .min(),
             cluster,
         })
     }

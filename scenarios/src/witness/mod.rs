@@ -1,8 +1,7 @@
 //! An eyewitness of what the operator does.
 //!
 //! Owns: which calls can cost data, and what was there just before each of them.
-//! Always holds: it hears and sees, and changes nothing; a call that was refused is no deed. One whose
-//! answer was lost counts as carried out.
+//! Always holds: it hears and sees, and changes nothing; a call that was refused is no deed.
 //! Deliberately does not know: which deeds are wrong, and why the operator does them.
 //!
 //! Objects and disks are looked at as they are, so a world has to have them in this process; in others
@@ -44,8 +43,6 @@ pub struct Witness {
 
 #[derive(Default)]
 struct State {
-    /// Paths of calls whose answers will be lost.
-    unanswered: Vec<String>,
     /// What is done unless it is refused, by path.
     pending: Vec<(String, DestructiveCall)>,
     done: Vec<DestructiveCall>,
@@ -81,14 +78,7 @@ impl Witness {
         let Some(deed) = self.deed(call, sent).or_else(|| self.disturbance(call)) else {
             return;
         };
-        let mut state = self.state.lock();
-        let lost = state.unanswered.iter().position(|path| *path == call.path);
-        if let Some(lost) = lost {
-            state.unanswered.swap_remove(lost);
-            state.done.push(deed);
-        } else {
-            state.pending.push((call.path.clone(), deed));
-        }
+        self.state.lock().pending.push((call.path.clone(), deed));
     }
 
     fn deed(&self, call: &Outgoing, sent: &Bytes) -> Option<DestructiveCall> {
@@ -170,7 +160,10 @@ impl Witness {
                 let goes = |pod: &Value| name(pod) == aim.name;
                 (objects.dropped_with(goes, false), objects)
             }
-            "PATCH statefulsets" | "PATCH statefulsets/scale" | "PUT statefulsets" => {
+            "PATCH statefulsets"
+            | "PATCH statefulsets/scale"
+            | "PUT statefulsets"
+            | "PUT statefulsets/scale" => {
                 let wanted: Value = serde_json::from_slice(sent).ok()?;
                 let replicas = wanted["spec"]["replicas"].as_u64()?;
                 let set =
@@ -211,7 +204,8 @@ impl Objects {
 
 /// Whether somebody's configuration tells it to leave all other members behind.
 fn begins_anew(call: &Outgoing, sent: &Bytes) -> bool {
-    const FORMS: [&str; 5] = [
+    const FORMS: [&str; 6] = [
+        "--force-new-cluster ",
         "force-new-cluster: true",
         "--force-new-cluster\"",
         "--force-new-cluster=true",
@@ -255,11 +249,7 @@ fn is_refused(call: &Outgoing, answer: &Bytes) -> bool {
 
 impl Wire for Witness {
     fn rule(&self, call: &Outgoing) -> Ruling {
-        let ruling = self.wire.rule(call);
-        if call.writes && matches!(ruling, Ruling::LoseAnswer | Ruling::DieAfter) {
-            self.state.lock().unanswered.push(call.path.clone());
-        }
-        ruling
+        self.wire.rule(call)
     }
 
     fn detour(&self, call: &Outgoing) -> Option<String> {

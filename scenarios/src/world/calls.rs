@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use simulator::world::ETCD_READS;
+use simulator::world::{Counter, ETCD_READS};
 
 /// Calls by kind, for example `PATCH` or `MemberAdd`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -12,6 +12,13 @@ pub struct Calls {
     pub kubernetes: BTreeMap<String, u64>,
     /// Calls to etcd members, by method.
     pub etcd: BTreeMap<String, u64>,
+}
+
+impl From<&Counter> for Calls {
+    fn from(counter: &Counter) -> Self {
+        let counted = counter.calls();
+        Self { kubernetes: counted.kubernetes, etcd: counted.etcd }
+    }
 }
 
 impl Calls {

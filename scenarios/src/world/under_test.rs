@@ -19,7 +19,7 @@ pub trait UnderTest: Send + Sync {
     /// Why it has ended, if nobody has seen to that.
     fn crashed(&self) -> Option<String>;
 
-    /// Whether it was killed, and is not back yet.
+    /// Whether it was killed, and is not back at work yet.
     fn is_dead(&self) -> bool;
 
     fn kill(&self);

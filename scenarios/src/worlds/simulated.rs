@@ -182,8 +182,7 @@ impl World for Simulated {
     }
 
     fn calls(&self) -> Option<Calls> {
-        let counted = self.operator.counter().calls();
-        Some(Calls { kubernetes: counted.kubernetes, etcd: counted.etcd })
+        Some(self.operator.counter().into())
     }
 
     fn crashed(&self) -> Option<String> {

@@ -5,17 +5,21 @@
 //! everything else, TLS too, only bytes are seen.
 //! Deliberately does not know: how the program comes to connect here.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{convert::Infallible, net::SocketAddr, pin::pin, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, header};
-use http_body_util::{BodyExt, Empty};
+use http_body_util::BodyExt;
 use hyper::{body::Incoming, client, server, service::service_fn};
 use hyper_util::{
     client::legacy,
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
-use tokio::{io::copy_bidirectional, net::TcpStream};
+use tokio::{
+    io::{AsyncReadExt, copy_bidirectional},
+    net::TcpStream,
+    time::timeout,
+};
 use tower::{BoxError, ServiceBuilder, ServiceExt};
 
 use super::{
@@ -100,18 +104,27 @@ async fn in_json(
 }
 
 async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxError> {
+    // A client in Go takes a member for ready once it has heard of it, and passes over one that is silent.
+    let (mut from_member, to_member) = tokio::io::split(called);
+    let (to_client, mut heard) = tokio::io::duplex(64 << 10);
     let (sender, member) = client::conn::http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .keep_alive_interval(PING)
         .keep_alive_timeout(PING)
-        .handshake::<_, tonic::body::Body>(TokioIo::new(called))
+        .handshake::<_, tonic::body::Body>(TokioIo::new(tokio::io::join(to_client, to_member)))
         .await?;
+    let mut member = pin!(member);
+    let first = tokio::select! {
+        first = timeout(PING * 2, from_member.read_u8()) => [first??],
+        ended = &mut member => return Ok(ended?),
+    };
+    let hears =
+        async move { tokio::io::copy(&mut first.as_slice().chain(from_member), &mut heard).await };
     let send = tower::service_fn(move |request| sender.clone().send_request(request));
     let service = service_fn(move |request: Request<Incoming>| {
         let goes_on = STREAMS.iter().any(|name| request.uri().path().ends_with(name));
         ServiceBuilder::new()
-            .map_err(std::io::Error::other::<BoxError>)
-            .map_response(ends_with_its_status)
+            .map_result(as_go_expects)
             .layer(tap.counter.etcd())
             .layer(WireLayer { line: (!goes_on).then(|| tap.line.clone()), to: Side::Etcd })
             .service(send.clone())
@@ -119,16 +132,27 @@ async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxErr
             .oneshot(request.map(tonic::body::Body::new))
     });
     let program = server::conn::http2::Builder::new(TokioExecutor::new());
+    let mut program = pin!(program.serve_connection(TokioIo::new(caller), service));
     tokio::select! {
-        ended = member => Ok(ended?),
-        ended = program.serve_connection(TokioIo::new(caller), service) => Ok(ended?),
+        _ = member => {}
+        () = async { drop(hears.await); std::future::pending().await } => {}
+        ended = &mut program => return Ok(ended?),
     }
+    // Answers that the member gave before it went are still passed on.
+    program.as_mut().graceful_shutdown();
+    Ok(timeout(PING, program).await??)
 }
 
-/// An error of gRPC is headers alone; Go takes anything after them for a broken stream.
-fn ends_with_its_status(response: Response<AnyBody>) -> Response<tonic::body::Body> {
-    if response.headers().contains_key("grpc-status") {
-        return response.map(|_| tonic::body::Body::new(Empty::<Bytes>::new()));
-    }
-    response.map(tonic::body::Body::new)
+/// An error of gRPC is headers alone, or Go takes it for a broken stream; and a connection that broke is
+/// `UNAVAILABLE`, on which clients ask again.
+fn as_go_expects(
+    answer: Result<Response<AnyBody>, BoxError>,
+) -> Result<Response<tonic::body::Body>, Infallible> {
+    Ok(match answer {
+        Err(error) => tonic::Status::unavailable(error.to_string()).into_http(),
+        Ok(it) if it.headers().contains_key("grpc-status") => {
+            it.map(|_| tonic::body::Body::empty())
+        }
+        Ok(it) => it.map(tonic::body::Body::new),
+    })
 }

@@ -144,11 +144,16 @@ where
     }
     let response = plain(inner, request).await?;
     match ruling {
+        // The wire still sees the answer, and so whether the call was refused.
         Ruling::LoseAnswer => {
+            drop(answered(response, &line, &call).await);
             let lost = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
             Err(Box::new(lost))
         }
-        Ruling::DieAfter => dead(&line.die).await,
+        Ruling::DieAfter => {
+            drop(answered(response, &line, &call).await);
+            dead(&line.die).await
+        }
         _ if call.watches && to == Side::Etcd => Ok(response),
         _ if call.watches => {
             let response = quiet(response, line.wire.silence());

@@ -12,6 +12,7 @@ use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
 use kube::{
     Api, Client,
     api::{DeleteParams, ListParams, Patch, PatchParams},
+    core::Selector,
     runtime::{WatchStreamExt, reflector, reflector::Store, watcher},
 };
 use parking_lot::Mutex;
@@ -38,19 +39,44 @@ pub(crate) struct Deployed {
     restarts: Mutex<BTreeMap<String, i32>>,
 }
 
+/// Faults delete these pods, and many operators give theirs the same labels: so there has to be one Deployment.
+async fn pods_of_the_one(kube: &Client, label: &str) -> Result<(Api<Pod>, String), CannotBegin> {
+    let cannot =
+        |why: String| CannotBegin(format!("failed to find the operator by {label}: {why}"));
+    let found =
+        Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
+    let found = found.map_err(|error| cannot(chain(&error)))?.items;
+    let [Deployment { metadata, spec: Some(spec), .. }] = &found[..] else {
+        return Err(cannot(format!(
+            "{} Deployments have these labels; `deployed` of the adapter has to name one",
+            found.len()
+        )));
+    };
+    let selector = Selector::try_from(spec.selector.clone()).map_err(|it| cannot(chain(&it)))?;
+    Ok((
+        Api::namespaced(kube.clone(), metadata.namespace.as_deref().unwrap_or_default()),
+        selector.to_string(),
+    ))
+}
+
 impl Deployed {
     pub(super) async fn find(
         kube: &Client,
         adapter: Option<&Adapter>,
     ) -> Result<Self, CannotBegin> {
-        let label = adapter.and_then(|it| it.deployed.as_deref()).unwrap_or(LABEL);
-        let api: Api<Pod> = Api::all(kube.clone());
-        let found = api.list(&ListParams::default().labels(label)).await;
+        let label = adapter.map_or(Some(LABEL), |it| it.deployed.as_deref()).ok_or_else(|| {
+            CannotBegin("on a real cluster the adapter needs `deployed`: labels of the operator's Deployment".to_owned())
+        })?;
+        let (api, of_pods) = match adapter {
+            Some(_) => pods_of_the_one(kube, label).await?,
+            None => (Api::all(kube.clone()), label.to_owned()),
+        };
+        let found = api.list(&ListParams::default().labels(&of_pods)).await;
         let found = found.map_err(|error| {
             CannotBegin(format!("failed to look for the operator: {}", chain(&error)))
         })?;
         let (store, writer) = reflector::store();
-        let watched = watcher(api, watcher::Config::default().labels(label)).default_backoff();
+        let watched = watcher(api, watcher::Config::default().labels(&of_pods)).default_backoff();
         tokio::spawn(reflector(writer, watched).for_each(|_| async {}));
         Ok(Self {
             kube: kube.clone(),

@@ -40,7 +40,7 @@ use crate::{
     report::{Moment, Verdict},
     run::{Event, Ran, Request, Tell},
     runner,
-    user::User,
+    user::{User, WITH_CLAIMS},
     world::{CannotBegin, OperatorWire},
 };
 
@@ -80,6 +80,7 @@ async fn visit(
     let connection = Connection::open(options).await?;
     surroundings::check(&connection.kube, &scenario.surroundings).await?;
     let namespace = RunNamespace::enter(&connection.kube, options.namespace.as_deref()).await?;
+    namespace.has_room_for(&scenario.cluster.name, request.adapter.as_deref()).await?;
     let settled = tokio::select! {
         settled = settle(options, commands, &connection, &namespace, request) => settled,
         () = signals.next() => Err(CannotBegin("the run was interrupted".to_owned())),
@@ -104,7 +105,7 @@ async fn visit(
         eprintln!("kept as it is: namespace {}", namespace.name);
     } else {
         let left = tokio::select! {
-            left = namespace.leave(&scenario.cluster.name, request.adapter.as_deref()) => left,
+            left = namespace.leave(&scenario.cluster.name, &WITH_CLAIMS, request.adapter.as_deref()) => left,
             () = signals.next() => Err(format!("left as it is: namespace {}", namespace.name)),
         };
         if let Err(why) = left {

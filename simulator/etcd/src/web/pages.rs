@@ -125,6 +125,10 @@ async fn unhealthy(server: &Arc<Server>, query: &Query<'_>, read: Read) -> Optio
             return Some(format!("ALARM {name}"));
         }
     }
+    // A probe that stands for `etcdctl endpoint health`, whose read no learner serves.
+    if query.names("etcdctl") && server.look(Member::is_learner) {
+        return Some("rpc not supported for learner".to_owned());
+    }
     if query.has("serializable", "true") {
         return None;
     }

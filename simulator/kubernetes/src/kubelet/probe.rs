@@ -132,11 +132,11 @@ fn request<'a>(spec: &'a Value, field: &'static str) -> Result<(Value, &'a str),
         return Ok((socket["port"].clone(), ""));
     }
     let port = endpoint_health(&spec["exec"]["command"]).ok_or(Unusable::NotHttp(field))?;
-    Ok((port.into(), "/health"))
+    Ok((port.into(), "/health?etcdctl"))
 }
 
 /// The port of its own pod that `etcdctl endpoint health` asks. It reads through consensus and lists the alarms, as
-/// the page `/health` does.
+/// the page `/health` does; a simulated learner sees by the query that it has to refuse.
 fn endpoint_health(command: &Value) -> Option<u16> {
     let words = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, words): (Vec<_>, Vec<_>) = words.partition(|word| word.starts_with('-'));
