@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use simulator::world::{Outgoing, Ruling};
+use simulator::{
+    kubernetes::api::Outage,
+    world::{Outgoing, Ruling},
+};
 
 use super::{Place, Row, USUAL, at_once, operator::lay_off};
 use crate::world::{Done, READ_THE_PAST, Strike, lacks, refuse};
@@ -41,27 +44,23 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "let the API server refuse writes for <duration>",
-        cause: "Kubernetes' own etcd without space: reads are answered, and no write of the operator",
-        begin: |it| at_once(rule(it, |call, _| call.writes.then(unable))),
+        cause: "Kubernetes' own etcd without space: no write of the operator is taken, nor of simulated controllers",
+        begin: |it| at_once(refuse_all(it, Outage::Storage)),
         ..OF_THE_API_SERVER
     },
     Row {
         words: "let the API server refuse some writes for <duration>",
         cause: "one of two API servers that cannot write: every other write of the operator",
-        begin: |it| at_once(rule(it, |call, odd| (odd && call.writes).then(unable))),
+        begin: |it| {
+            at_once(rule(it, |call, odd| (odd && call.writes).then(|| refusal(Outage::Storage))))
+        },
         ..OF_THE_API_SERVER
     },
     // The operator goes on to lead, and tries again and again.
     Row {
         words: "let a webhook refuse writes for <duration>",
-        cause: "a webhook that is down: no write of the operator is taken but those of its Lease",
-        begin: |it| {
-            at_once(rule(it, |call, _| {
-                let message = "failed calling webhook \"checks.example.com\": connection refused";
-                let is_asked = call.writes && !call.name.ends_with(" leases");
-                is_asked.then(|| refuse(500, "InternalError", message))
-            }))
-        },
+        cause: "a webhook that is down: no write of simulated controllers is taken, nor of the operator but for its Lease",
+        begin: |it| at_once(refuse_all(it, Outage::Webhook)),
         ..OF_THE_API_SERVER
     },
     Row {
@@ -109,11 +108,25 @@ pub(super) static ROWS: &[Row] = &[
     },
 ];
 
-fn unable() -> Ruling {
-    refuse(503, "ServiceUnavailable", "the server is currently unable to answer")
+fn refusal(outage: Outage) -> Ruling {
+    let refusal = outage.refusal();
+    refuse(refusal.code, refusal.reason, &refusal.message)
 }
 
-fn rule(it: &Strike, rule: fn(&Outgoing, bool) -> Option<Ruling>) -> Done {
+/// The user is spared: a story has to go on as it is written.
+fn refuse_all(it: &Strike, outage: Outage) -> Done {
+    rule(it, move |call, _| {
+        let is_spared = outage == Outage::Webhook && call.name.ends_with(" leases");
+        (call.writes && !is_spared).then(|| refusal(outage))
+    })?;
+    if let Some(kubernetes) = it.world.kubernetes().cloned() {
+        kubernetes.with_api(|api| api.begin_outage(outage));
+        it.ends_by(move || kubernetes.with_api(|api| api.end_outage(outage)));
+    }
+    Ok(())
+}
+
+fn rule(it: &Strike, rule: impl Fn(&Outgoing, bool) -> Option<Ruling> + Send + 'static) -> Done {
     let wire = Arc::clone(it.wire()?);
     let trace = it.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
     let number = wire.impose(rule, trace);

@@ -21,7 +21,7 @@ use simulator::{
 use tokio::{sync::watch, time::Instant};
 
 /// What becomes of a call to the API server; true for every other one, for faults that some calls escape.
-pub type Rule = fn(&Outgoing, bool) -> Option<Ruling>;
+type Rule = Box<dyn Fn(&Outgoing, bool) -> Option<Ruling> + Send>;
 
 /// The wire under the operator's clients.
 pub struct OperatorWire {
@@ -91,11 +91,15 @@ impl OperatorWire {
     }
 
     /// Rules so about calls to the API server until [`OperatorWire::lift`] is given the number.
-    pub fn impose(&self, rule: Rule, trace: Option<Trace>) -> u64 {
+    pub fn impose(
+        &self,
+        rule: impl Fn(&Outgoing, bool) -> Option<Ruling> + Send + 'static,
+        trace: Option<Trace>,
+    ) -> u64 {
         let mut state = self.state.lock();
         state.ruled += 1;
         let number = state.ruled;
-        state.rules.push(Imposed { number, rule, trace });
+        state.rules.push(Imposed { number, rule: Box::new(rule), trace });
         number
     }
 
@@ -214,7 +218,13 @@ impl State {
         }
         self.candidates += 1;
         let odd = self.candidates % 2 == 1;
-        let ruled = self.rules.iter().find_map(|it| Some((it, (it.rule)(call, odd)?)));
+        let ruled = self.rules.iter().filter_map(|it| Some((it, (it.rule)(call, odd)?)));
+        // The worst counts: a server that is slow as well takes no more writes for that.
+        let ruled = ruled.max_by_key(|(_, ruling)| match ruling {
+            Ruling::Late(by) => (0, *by),
+            Ruling::LoseAnswer => (1, Duration::ZERO),
+            _ => (2, Duration::ZERO),
+        });
         let Some((imposed, ruling)) = ruled else { return Ruling::Pass };
         let what = match &ruling {
             Ruling::Refuse(refusal) => format!("refused with {}", refusal.code),

@@ -7,6 +7,7 @@
 
 pub(super) mod installed;
 pub(super) mod limits;
+pub(super) mod outage;
 pub(super) mod priority;
 mod quota;
 pub(super) mod usage;

@@ -27,6 +27,7 @@ mod verbs;
 mod wire;
 
 pub use admission::installed::{Installed, MESH_CONTAINER, MESH_IMAGE};
+pub use admission::outage::Outage;
 pub(crate) use admission::used_in;
 pub use error::{ApiError, Cause};
 pub(crate) use kinds::bytes;

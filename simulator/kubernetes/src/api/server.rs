@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::{
     ApiError, Resource,
-    admission::installed::Installed,
+    admission::{installed::Installed, outage::Outage},
     definitions::agenda::Agenda,
     kinds::system_classes,
     registry::Registry,
@@ -45,6 +45,7 @@ pub struct ApiServer {
     pub(super) logs: Option<LogSource>,
     pub(super) agenda: Agenda,
     pub(super) installed: Installed,
+    pub(super) outages: Vec<Outage>,
     calls: BTreeMap<(String, String), u64>,
 }
 
@@ -65,6 +66,7 @@ impl ApiServer {
             logs: None,
             agenda: Agenda::default(),
             installed: Installed::default(),
+            outages: Vec::new(),
             calls: BTreeMap::new(),
         };
         let namespaces = ["default", "kube-node-lease", "kube-public", "kube-system"];
@@ -99,6 +101,7 @@ impl ApiServer {
             logs: None,
             agenda: Agenda::default(),
             installed: self.installed,
+            outages: Vec::new(),
             calls: BTreeMap::new(),
         }
     }

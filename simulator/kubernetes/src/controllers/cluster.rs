@@ -77,7 +77,8 @@ impl<'a> Cluster<'a> {
     /// What the server says.
     pub fn create(&mut self, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
         let about = format!("create {} {}", resource.singular, Key::of(&object));
-        let result = self.api.create(self.now, self.manager, resource, object);
+        let api = self.api.admitting(self.manager);
+        let result = api.and_then(|api| api.create(self.now, self.manager, resource, object));
         self.noted(&about, result)
     }
 
@@ -114,7 +115,9 @@ impl<'a> Cluster<'a> {
         let part = if subresource.is_empty() { "" } else { "/" };
         let key = Key::of(&object);
         let about = format!("update {}{part}{subresource} {key}", resource.singular);
-        let result = self.api.update(self.now, self.manager, resource, subresource, object);
+        let api = self.api.admitting(self.manager);
+        let result =
+            api.and_then(|api| api.update(self.now, self.manager, resource, subresource, object));
         self.noted(&about, result)
     }
 
@@ -156,7 +159,9 @@ impl<'a> Cluster<'a> {
         options: &DeleteOptions,
     ) -> Result<Arc<Value>, ApiError> {
         let about = format!("delete {} {}", resource.singular, Key::new(namespace, name));
-        let result = self.api.delete(self.now, self.manager, resource, namespace, name, options);
+        let api = self.api.admitting(self.manager);
+        let result = api
+            .and_then(|api| api.delete(self.now, self.manager, resource, namespace, name, options));
         self.noted(&about, result)
     }
 
