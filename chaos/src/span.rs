@@ -16,7 +16,8 @@ pub struct Span {
 const MAX_MILLIS: u64 = 24 * 3_600_000;
 
 /// How people write units besides.
-const WORDS: [(&str, &[&str]); 4] = [
+const WORDS: [(&str, &[&str]); 5] = [
+    ("d", &["day", "days"]),
     ("h", &["hr", "hrs", "hour", "hours"]),
     ("m", &["min", "mins", "minute", "minutes"]),
     ("s", &["sec", "secs", "second", "seconds"]),
@@ -25,6 +26,9 @@ const WORDS: [(&str, &[&str]); 4] = [
 
 /// Units, largest first, in milliseconds.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
+
+/// A unit that is read, and printed in hours.
+const DAY: (&str, u64) = ("d", 24 * 3_600_000);
 
 impl Span {
     /// One second.
@@ -73,16 +77,24 @@ impl FromStr for Span {
 
 /// A number with its unit in milliseconds, and what follows: `1m30s` has two.
 fn first_part(text: &str) -> (Option<u64>, &str) {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, rest) = text.split_at(digits);
     let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
     let (unit, rest) = rest.split_at(end);
     let unit = unit.trim();
     let word = WORDS.iter().find(|(_, words)| words.contains(&unit));
     let unit = word.map_or(unit, |(unit, _)| unit);
-    let known = UNITS.iter().find(|(name, _)| *name == unit);
-    let number = number.parse::<u64>().ok();
-    (number.zip(known).and_then(|(number, (_, millis))| number.checked_mul(*millis)), rest)
+    let known = UNITS.into_iter().chain([DAY]).find(|(name, _)| *name == unit);
+    (known.and_then(|(_, millis)| times(number, millis)), rest)
+}
+
+/// A decimal number of units, if that makes whole milliseconds.
+fn times(number: &str, unit: u64) -> Option<u64> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let of = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit);
+    let scale = 10_u64.checked_pow(fraction.len().try_into().ok()?)?;
+    let part = of(fraction).filter(|part| part.is_multiple_of(scale))?;
+    of(whole)?.checked_add(part / scale)
 }
 
 #[cfg(test)]
@@ -99,6 +111,8 @@ mod tests {
             ("60 S", "1m"),
             ("2 minutes", "2m"),
             ("1m30s", "90s"),
+            ("1.5m", "90s"),
+            ("1d", "24h"),
             ("1h 30m", "90m"),
         ] {
             assert_eq!(text.parse::<Span>().map(|span| span.to_string()), Ok(printed.to_owned()));
@@ -115,7 +129,10 @@ mod tests {
             "-5s",
             "0s",
             "25h",
-            "1.5s",
+            "1.5ms",
+            "1.s",
+            "1.2.3s",
+            "2d",
             "1m30",
             "1m-30s",
             "99999999999999999999s",

@@ -40,6 +40,7 @@ error: expected `members`, found `membr`
   |            ^^^^^ expected `members`
   = help: did you mean `member`?
   = allowed here: expect SIZE members within DURATION
+                  expect SIZE members
                   expect SIZE members for DURATION
 
 error: a.scenario is not a scenario: 1 mistake";
@@ -90,9 +91,9 @@ fn every_mistake_is_reported_in_one_go() {
 
 #[test]
 fn a_line_that_ends_too_soon_says_what_is_missing() {
-    let shown = refused(&format!("{HEADING}step \"a\"\n  expect 1 member\n"));
-    assert!(shown.contains("expected `within` or `for`, found the end of the line"), "{shown}");
-    assert!(shown.contains("a.scenario:3:18"), "{shown}");
+    let shown = refused(&format!("{HEADING}step \"a\"\n  expect 1 member for\n"));
+    assert!(shown.contains("expected a duration, found the end of the line"), "{shown}");
+    assert!(shown.contains("a.scenario:3:22"), "{shown}");
 }
 
 #[test]
@@ -108,6 +109,14 @@ fn a_story_that_cannot_be_is_refused() {
     let cases = [
         ("scale to 3", "not created yet at this point: `create the cluster` comes first"),
         ("create the cluster\ncreate the cluster", "exists already"),
+        ("create the cluster\ncut off member 1 for 5s", "members are numbered from 0"),
+        ("create the cluster\nkill two followers", "one of them leads"),
+        ("create the cluster\nkill other-0", "did you mean `demo-0`?"),
+        ("create the cluster\nkill a zone", "say `volumes in zones`"),
+        ("create the cluster\ncut the link between leader and leader for 1s", "two members"),
+        ("multiply the traffic by 5 for 1s", "no `traffic:` line"),
+        ("multiply the traffic by 101 for 1s", "not a number from 2 to 100"),
+        ("every 10ms: kill the operator", "once a second at most"),
         ("create the cluster\nscale to 1", "wanted at size 1 already"),
         ("create the cluster\nexpect 3 members within 1s", "wanted at size 1 at this point"),
         ("create the cluster\nexpect nothing is left within 1s", "nothing was deleted"),
@@ -192,6 +201,10 @@ fn every_sentence_of_the_table_can_be_written() {
             ("<fault>", "kill the leader"),
             ("<member>", "member 2"),
             ("<nth>", "3rd"),
+            ("<peer>", "the leader"),
+            ("<delay>", "3s"),
+            ("<factor>", "10"),
+            ("<times>", "20"),
             ("<call>", "MemberAdd"),
             ("<kind>", "ConfigMap"),
             ("<condition>", "available"),
@@ -228,12 +241,16 @@ fn strike(pick: u32, span: Span, members: bool) -> Strike {
     let targets =
         [Target::Leader, Target::Follower, Target::Learner, Target::Ordinal(pick as u32 % 9)];
     let situations = Situation::ALL.map(|(_, situation)| Trigger::When(situation));
-    let triggers = [Trigger::Now, Trigger::In(span)].into_iter().chain(situations);
+    let every = Trigger::Every(span.max(Span::SECOND), (pick % 3 == 0).then_some(20));
+    let triggers = [Trigger::Now, Trigger::In(span), every].into_iter().chain(situations);
     let triggers: Vec<Trigger> = triggers.collect();
     let fault = kinds[pick % kinds.len()].lasting(span);
+    let trigger = triggers[pick % triggers.len()];
+    // Who is hit at once by number has to be there.
+    let targets = if trigger == Trigger::Now { &targets[..3] } else { &targets[..] };
     let fault = fault.hitting(targets[pick % targets.len()]);
     let fault = fault.at(1 + pick as u32 % 23, Call::ALL[pick % Call::ALL.len()].1);
-    Strike { trigger: triggers[pick % triggers.len()], fault }
+    Strike { trigger, fault }
 }
 
 fn change(pick: u32) -> Instruction {
@@ -403,5 +420,36 @@ fn every_edit_by_hand_and_the_word_read_as_they_print() {
         );
         let parsed = parse(&text).unwrap_or_else(|refused| panic!("{edit}: {refused:?}"));
         assert_eq!(parsed.to_string(), text);
+    }
+}
+
+#[test]
+fn what_people_write_is_read_as_what_they_mean() {
+    for (typed, meant) in [
+        ("kill leader", "kill the leader"),
+        ("pause demo-0 for 1.5 m", "pause member 0 for 90s"),
+        ("wait for 1d", "wait 24h"),
+        ("expect one member", "expect 1 member within 5m"),
+        ("expect available within 5m", "expect available is true within 5m"),
+        ("every 2m, ten times: kill two followers", "every 2m, 10 times: kill 2 followers"),
+        ("slow down the API server by 0.5s for 60s", "slow down the API server by 500ms for 1m"),
+    ] {
+        let read = parse(&format!("{HEADING}step \"a\"\ncreate the cluster\n{typed}\n"));
+        assert_eq!(read.expect(typed).steps[0].instructions[1].to_string(), meant);
+    }
+}
+
+#[test]
+fn an_unknown_first_word_is_answered_by_its_meaning_and_in_few_lines() {
+    for (typed, answer) in [
+        ("partition the leader", "cut off MEMBER for DURATION"),
+        ("in 5s: isolate the leader", "cut off MEMBER for DURATION"),
+        ("after 5s: kill the leader", "in DURATION: FAULT"),
+        ("repeat 20 times", "every DURATION, TIMES times: FAULT"),
+        ("- kill the leader", "leave out `-`"),
+        ("xylophone", "`scenarios language`"),
+    ] {
+        let shown = refused(&format!("{HEADING}step \"a\"\n{typed}\n"));
+        assert!(shown.contains(answer) && shown.lines().count() < 15, "{shown}");
     }
 }

@@ -4,11 +4,11 @@
 //! Always holds: the same look gives the same answer; nobody is hit who is not there.
 //! Deliberately does not know: what is done to whom it finds.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use crate::{Observation, observation::Pod};
 
-/// A member, by role or by the ordinal of its pod.
+/// A member, by role or by the ordinal of its pod, or several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
     /// The member that most of the others follow.
@@ -19,6 +19,14 @@ pub enum Target {
     Learner,
     /// The member in the pod with this ordinal.
     Ordinal(u32),
+    /// The first so many voters that follow.
+    Followers(u32),
+    /// The leader, and as few followers as make more than half of the voters.
+    Majority,
+    /// Those in the leader's zone.
+    Zone,
+    /// Whoever has a pod.
+    All,
 }
 
 /// Who was hit.
@@ -30,27 +38,79 @@ pub struct Victim {
     pub uid: String,
     /// The node that the pod is on; empty before it is scheduled.
     pub node: String,
+    /// The other end, where the way between two members is hit.
+    pub peer: Option<Box<Victim>>,
 }
 
 impl Target {
-    /// Who that is in this look; `None` when there is nobody.
+    /// Whether it stands for several members.
+    #[must_use]
+    pub fn is_group(self) -> bool {
+        matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)
+    }
+
+    /// Who that is in this look, of a group the first; `None` when there is nobody.
     #[must_use]
     pub fn find(self, look: &Observation) -> Option<Victim> {
+        self.candidates(look).next()
+    }
+
+    /// All who are meant, given the zone of each node; nobody where there are too few.
+    #[must_use]
+    pub fn find_all(self, look: &Observation, zones: &BTreeMap<String, String>) -> Vec<Victim> {
+        let exactly = |count, found: Vec<Victim>| found.get(..count).unwrap_or_default().to_vec();
+        match self {
+            Self::All => self.candidates(look).collect(),
+            Self::Followers(count) => exactly(count as usize, self.candidates(look).collect()),
+            Self::Majority => {
+                let count = look.newest_list().map_or(0, |(_, list)| list.voters().len() / 2 + 1);
+                let voters = Self::Leader.candidates(look).chain(Self::Follower.candidates(look));
+                exactly(count, voters.collect())
+            }
+            Self::Zone => {
+                let zone = Self::Leader.find(look).and_then(|leader| zones.get(&leader.node));
+                let is_there = |it: &Victim| zone.is_some() && zones.get(&it.node) == zone;
+                Self::All.candidates(look).filter(is_there).collect()
+            }
+            _ => self.find(look).into_iter().collect(),
+        }
+    }
+
+    /// This member, with another one as its peer.
+    #[must_use]
+    pub fn find_link(self, other: Self, look: &Observation) -> Option<Victim> {
+        self.candidates(look).find_map(|one| {
+            let peer = other.candidates(look).find(|it| it.pod != one.pod)?;
+            Some(Victim { peer: Some(Box::new(peer)), ..one })
+        })
+    }
+
+    fn candidates(self, look: &Observation) -> impl Iterator<Item = Victim> {
         let leader = leader(look);
-        let found = look.pods.iter().find(|pod| match (self, &pod.member) {
+        let found = look.pods.iter().filter(move |pod| match (self, &pod.member) {
+            (Self::All, _) => true,
             (Self::Ordinal(ordinal), _) => pod.ordinal() == Some(ordinal),
-            (Self::Leader, Some(member)) => Some(member.id) == leader,
-            (Self::Follower, Some(member)) => !member.learner && Some(member.id) != leader,
+            (Self::Leader | Self::Majority | Self::Zone, Some(member)) => Some(member.id) == leader,
+            (Self::Follower | Self::Followers(_), Some(member)) => {
+                !member.learner && Some(member.id) != leader
+            }
             (Self::Learner, Some(member)) => member.learner,
             (Self::Learner, None) => is_listed_as_learner(look, pod),
-            (Self::Leader | Self::Follower, None) => false,
-        })?;
-        Some(victim(found))
+            (_, None) => false,
+        });
+        found.map(victim)
     }
 }
 
 fn victim(pod: &Pod) -> Victim {
-    Victim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone() }
+    Victim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
+}
+
+impl fmt::Display for Victim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.pod)?;
+        self.peer.iter().try_for_each(|peer| write!(f, " and {peer}"))
+    }
 }
 
 /// Learners seldom answer: one that got its log as a snapshot serves clients only once it has told
@@ -78,6 +138,10 @@ impl fmt::Display for Target {
             Self::Follower => f.write_str("a follower"),
             Self::Learner => f.write_str("a learner"),
             Self::Ordinal(ordinal) => write!(f, "member {ordinal}"),
+            Self::Followers(count) => write!(f, "{count} followers"),
+            Self::Majority => f.write_str("a majority"),
+            Self::Zone => f.write_str("a zone"),
+            Self::All => f.write_str("all members"),
         }
     }
 }
@@ -99,6 +163,37 @@ mod tests {
         assert_eq!(name(Target::Learner).as_deref(), Some("demo-2"));
         assert_eq!(name(Target::Ordinal(1)).as_deref(), Some("demo-1"));
         assert_eq!(name(Target::Ordinal(7)), None);
+    }
+
+    #[test]
+    fn a_group_is_hit_whole_or_not_at_all() {
+        let mut look = look(1, 10, &[1, 2, 3, 4, 5].map(voter), &[1, 2, 3, 4, 5]);
+        let mut zones = BTreeMap::new();
+        for (index, pod) in look.pods.iter_mut().enumerate() {
+            pod.node = format!("node-{index}");
+            zones.insert(pod.node.clone(), format!("zone-{}", index % 3));
+        }
+        let names = |target: Target| {
+            target.find_all(&look, &zones).into_iter().map(|it| it.pod).collect::<Vec<_>>()
+        };
+        assert_eq!(names(Target::Followers(2)), ["demo-1", "demo-2"]);
+        assert_eq!(names(Target::Majority), ["demo-0", "demo-1", "demo-2"]);
+        assert_eq!(names(Target::Zone), ["demo-0", "demo-3"]);
+        assert_eq!(names(Target::All).len(), 5);
+        assert!(names(Target::Followers(5)).is_empty());
+        assert!(Target::Zone.find_all(&look, &BTreeMap::new()).is_empty());
+    }
+
+    #[test]
+    fn a_link_has_two_different_ends() {
+        let look = look(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
+        let ends = |one: Target, other| one.find_link(other, &look).map(|it| it.to_string());
+        assert_eq!(ends(Target::Follower, Target::Follower).as_deref(), Some("demo-1 and demo-2"));
+        assert_eq!(
+            ends(Target::Follower, Target::Ordinal(1)).as_deref(),
+            Some("demo-2 and demo-1")
+        );
+        assert_eq!(ends(Target::Leader, Target::Ordinal(0)), None);
     }
 
     #[test]

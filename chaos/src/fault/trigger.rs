@@ -17,6 +17,8 @@ pub enum Trigger {
     In(Span),
     /// As soon as this is seen; what is told next goes on meanwhile.
     When(Situation),
+    /// Each time that this while has passed: so many times, or until it is called off.
+    Every(Span, Option<u32>),
 }
 
 /// Something that can be seen.
@@ -61,6 +63,8 @@ impl fmt::Display for Trigger {
         match self {
             Self::Now => Ok(()),
             Self::In(span) => write!(f, "in {span}"),
+            Self::Every(span, None) => write!(f, "every {span}"),
+            Self::Every(span, Some(times)) => write!(f, "every {span}, {times} times"),
             Self::When(situation) => write!(f, "when {}", words_for(&Situation::ALL, situation)),
         }
     }

@@ -8,7 +8,13 @@
 mod connection;
 mod watcher;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use etcd_client::Client;
 use parking_lot::{Mutex, MutexGuard};
@@ -53,6 +59,7 @@ const CLIENTS: u32 = 4;
 pub struct Traffic {
     stop: watch::Sender<bool>,
     ended: mpsc::Receiver<()>,
+    factor: Arc<AtomicU32>,
     history: Arc<Mutex<History>>,
 }
 
@@ -67,6 +74,7 @@ impl Traffic {
         let (stop, stopped) = watch::channel(false);
         let (alive, ended) = mpsc::channel(1);
         let history = Arc::new(Mutex::new(History::default()));
+        let factor = Arc::new(AtomicU32::new(1));
         let clients = CLIENTS.min(rates.keys.max(1));
         for index in 0..clients {
             for (role, rate) in [(Role::Writer, rates.puts), (Role::Reader, rates.reads)] {
@@ -80,6 +88,7 @@ impl Traffic {
                     keys: rates.keys.max(1),
                     history_number: rates.history,
                     period,
+                    factor: Arc::clone(&factor),
                     door: door.clone(),
                     clock,
                     history: history.clone(),
@@ -92,7 +101,12 @@ impl Traffic {
                 }));
             }
         }
-        Self { stop, ended, history }
+        Self { stop, ended, factor, history }
+    }
+
+    /// Has clients go at so many times their rate from their next operation on, as far as answers come that fast.
+    pub fn multiply(&self, factor: u32) {
+        self.factor.store(factor.max(1), Relaxed);
     }
 
     /// Lets each client finish what it is doing, and waits for that.
@@ -136,6 +150,7 @@ struct Worker {
     keys: u32,
     history_number: u32,
     period: Duration,
+    factor: Arc<AtomicU32>,
     door: Arc<dyn Door>,
     clock: Clock,
     history: Arc<Mutex<History>>,
@@ -162,7 +177,7 @@ impl Worker {
                 next = Instant::now() + PAUSE_AFTER_FAILURE;
             }
             // After a stall the pace goes on from now: there is no burst to catch up.
-            next = (next + self.period).max(Instant::now());
+            next = (next + self.period / self.factor.load(Relaxed)).max(Instant::now());
         }
     }
 

@@ -121,7 +121,14 @@ fn language() {
         }
         println!();
     }
-    println!("MEMBER is `the leader`, `a follower`, `a learner` or `member N`, counted from 0.");
+    println!(
+        "MEMBER is `the leader`, `a follower`, `a learner` or `member N`, counted from 0; so is PEER."
+    );
+    println!(
+        "It may be several, each hit by itself: `N followers`, `a majority` (with the leader), \
+         `a zone` (the leader's), `all members`."
+    );
+    println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000.");
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."
     );

@@ -43,6 +43,16 @@ pub(super) static ROWS: &[Row] = &[
         ..OF_THE_API_SERVER
     },
     Row {
+        words: "slow down the API server by <delay> for <duration>",
+        cause: "an overloaded control plane: every answer to the operator takes so much longer",
+        is_drawn: false,
+        begin: |it| {
+            let delay = it.delay;
+            at_once(rule(it, move |_, _| Some(Ruling::Late(delay))))
+        },
+        ..OF_THE_API_SERVER
+    },
+    Row {
         words: "let the API server refuse writes for <duration>",
         cause: "Kubernetes' own etcd without space: no write of the operator is taken, nor of simulated controllers",
         begin: |it| at_once(refuse_all(it, Outage::Storage)),

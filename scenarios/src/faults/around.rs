@@ -22,7 +22,7 @@ const OF_EVERYBODY: Row = Row { place: Place::Around, ..USUAL };
 pub(super) static ROWS: &[Row] = &[
     Row {
         words: "keep moving the leader for <duration>",
-        cause: "heartbeats that come late: slow disks, starved CPUs",
+        cause: "heartbeats that come late: slow disks, starved CPUs; twice a second",
         begin: |it| at_once(election_storm::begin(it)),
         ..OF_EVERYBODY
     },
@@ -47,7 +47,7 @@ pub(super) static ROWS: &[Row] = &[
     // Each snapshot is on its way to or from it for more than a minute.
     Row {
         words: "slow down the store of backups for <duration>",
-        cause: "a database of many gigabytes, or a thin line",
+        cause: "a database of many gigabytes, or a thin line: a snapshot takes more than a minute",
         begin: |it| at_once(it.pods().map(|pods| switch(it, &pods.store.slow))),
         ..OF_EVERYBODY
     },
@@ -55,6 +55,13 @@ pub(super) static ROWS: &[Row] = &[
         words: "let a tool prune what is not in git for <duration>",
         cause: "Argo CD with `prune` and `selfHeal`: it knows its own by a label",
         begin: |it| at_once(pruning::begin(it)),
+        ..OF_EVERYBODY
+    },
+    // Clients are no part of a world: whoever runs them sets their pace while this lasts.
+    Row {
+        words: "multiply the traffic by <factor> for <duration>",
+        cause: "a batch job, or clients that all come back at once",
+        is_drawn: false,
         ..OF_EVERYBODY
     },
 ];

@@ -44,10 +44,11 @@ impl Injector {
         fault: Fault,
         victim: Option<&Victim>,
     ) -> Done {
-        let aim = victim.map(|victim| format!(" ({})", victim.pod)).unwrap_or_default();
+        let aim = victim.map(|victim| format!(" ({victim})")).unwrap_or_default();
         self.record(format!("{fault}{aim}"));
         let (aim, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
-        let strike = Strike::new(&self.world, aim, victim, lasts.duration(), fault.call);
+        let mut strike = Strike::new(&self.world, aim, victim, lasts.duration(), fault.call);
+        strike.delay = fault.delay.duration();
         let strike = Arc::new(strike);
         self.open.lock().push((fault, Arc::clone(&strike)));
         let begun = (fault.row.begin)(&strike).await;

@@ -38,14 +38,21 @@ pub(super) static ROWS: &[Row] = &[
         ..USUAL
     },
     Row {
+        words: "cut the link between <member> and <peer> for <duration>",
+        cause: "a switch that fails halfway: everybody else still reaches both",
+        is_drawn: false,
+        begin: |it| it.world.disturb(it, Packets::Lost { to: true, from: true }),
+        ..USUAL
+    },
+    Row {
         words: "slow down the network of <member> for <duration>",
-        cause: "a congested or lossy link: TCP sends again, so loss is delay",
+        cause: "a congested or lossy link: each packet takes 300 ms longer",
         begin: |it| it.world.disturb(it, Packets::Late),
         ..USUAL
     },
     Row {
         words: "slow down the disk of <member> for <duration>",
-        cause: "a neighbour that uses the same disk, a cloud volume out of credit",
+        cause: "a neighbour that uses the same disk, a volume out of credit: a sync takes 1.2 s",
         begin: |it| {
             at_once(change_disks(it, |it| it.set_sync_time(SLOW_SYNC), Disk::reset_sync_time))
         },

@@ -38,19 +38,22 @@ use chaos::{
 use futures::future::BoxFuture;
 
 pub use self::injector::Injector;
+pub(crate) use self::nodes::zones;
 use crate::world::{Done, Strike, World};
 
 /// A kind of fault.
 #[derive(Debug)]
 pub struct Row {
     /// Its sentence. `<member>` stands for whom it hits, `<duration>` for how long it lasts, `<nth> <call>` for the
-    /// operator's call that it waits for.
+    /// operator's call that it waits for, `<peer>` for the other end of a link, `<delay>` and `<factor>` for its strength.
     pub words: &'static str,
     /// What brings it about in real clusters.
     pub cause: &'static str,
     pub place: Place,
     /// How many seeds of a campaign have it. What changes a whole story by itself is seldom.
     pub odds: f64,
+    /// Whether campaigns know of it at all. Each kind that they do has a part in the story of every seed.
+    pub is_drawn: bool,
     /// Whether data is gone for good, so that no healing brings it back. A machine takes only what is on its own disks.
     pub destroys_data: bool,
     /// What else a campaign has to see it bring about, at this call of the operator, in the words of reports.
@@ -77,6 +80,7 @@ const USUAL: Row = Row {
     cause: "",
     place: Place::Member,
     odds: 0.5,
+    is_drawn: true,
     destroys_data: false,
     meets: |_| None,
     begin: |_| at_once(Ok(())),
@@ -98,8 +102,8 @@ impl Row {
     #[must_use]
     pub fn name(&self) -> String {
         let name = self.words.replace("its <nth> <call>", "a call");
-        let name = name.split(" <member>").next().unwrap_or_default();
-        name.split(" for <").next().unwrap_or_default().to_owned()
+        let name = name.split(" <").next().unwrap_or_default();
+        name.trim_end_matches(" for").to_owned()
     }
 
     fn has(&self, slot: &str) -> bool {
@@ -122,6 +126,9 @@ pub struct Fault {
     whom: Target,
     lasts: Span,
     call: (u32, Call),
+    peer: Target,
+    delay: Span,
+    factor: u32,
 }
 
 /// A fault and when it happens.
@@ -135,7 +142,15 @@ impl Fault {
     /// A fault of this kind. Whom it hits and how long it lasts is only an example.
     #[must_use]
     pub fn of(row: &'static Row) -> Self {
-        Self { row, whom: Target::Leader, lasts: Span::SECOND, call: (1, Call::Write) }
+        Self {
+            row,
+            whom: Target::Leader,
+            lasts: Span::SECOND,
+            call: (1, Call::Write),
+            peer: Target::Follower,
+            delay: Span::SECOND,
+            factor: 2,
+        }
     }
 
     /// One fault of every kind.
@@ -179,6 +194,36 @@ impl Fault {
         self.row.has("<call>").then_some(self.call)
     }
 
+    /// The other end, when it hits the link between two members.
+    #[must_use]
+    pub fn peer(&self) -> Option<Target> {
+        self.row.has("<peer>").then_some(self.peer)
+    }
+
+    /// By how much it multiplies what clients do, if it does.
+    #[must_use]
+    pub fn factor(&self) -> Option<u32> {
+        self.row.has("<factor>").then_some(self.factor)
+    }
+
+    /// Whether it is of the same kind, and as strong.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        (self.row, self.delay, self.factor) == (other.row, other.delay, other.factor)
+    }
+
+    pub(crate) fn with_peer(self, peer: Target) -> Self {
+        Self { peer, ..self }
+    }
+
+    pub(crate) fn with_delay(self, delay: Span) -> Self {
+        Self { delay, ..self }
+    }
+
+    pub(crate) fn with_factor(self, factor: u32) -> Self {
+        Self { factor, ..self }
+    }
+
     /// The same fault for somebody else; unchanged when it hits no member.
     #[must_use]
     pub fn hitting(self, whom: Target) -> Self {
@@ -209,6 +254,9 @@ impl fmt::Display for Fault {
         let (nth, call) = self.call;
         let text = self.row.words.replace("<member>", &self.whom.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
+        let text = text.replace("<peer>", &self.peer.to_string());
+        let text = text.replace("<delay>", &self.delay.to_string());
+        let text = text.replace("<factor>", &self.factor.to_string());
         let text = text.replace("<nth>", &Nth(nth).to_string());
         f.write_str(&text.replace("<call>", &call.to_string()))
     }

@@ -3,10 +3,12 @@
 //! Always holds: after each that lasts there are as many nodes as before, each in its zone; pods that were on the one
 //! that was hit are not as before.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::Node;
 use kube::{
     Api, Client,
-    api::{Patch, PatchParams},
+    api::{ListParams, Patch, PatchParams},
 };
 use serde_json::json;
 use simulator::kubernetes::kubelet::Power;
@@ -14,7 +16,7 @@ use simulator::kubernetes::kubelet::Power;
 use super::{Place, Row, USUAL, at_once, pods::evict};
 use crate::{
     kubectl::{failed, pods, unless_gone},
-    world::{Done, Strike},
+    world::{Done, Strike, WorldFailed},
 };
 
 const OF_A_NODE: Row = Row { place: Place::Node, ..USUAL };
@@ -69,6 +71,16 @@ pub(super) static ROWS: &[Row] = &[
         ..OF_A_NODE
     },
 ];
+
+/// The zone of each node that is in one.
+pub(crate) async fn zones(kube: Client) -> Result<BTreeMap<String, String>, WorldFailed> {
+    let listed = Api::<Node>::all(kube).list(&ListParams::default()).await;
+    let nodes = listed.map_err(|error| failed("list the nodes for their zones", error))?;
+    let zone = |Node { metadata, .. }| {
+        Some((metadata.name?, metadata.labels?.remove("topology.kubernetes.io/zone")?))
+    };
+    Ok(nodes.into_iter().filter_map(zone).collect())
+}
 
 /// Closes the node and evicts the cluster's pods on it.
 async fn drain(it: &Strike) -> Done {

@@ -4,7 +4,7 @@
 //! Always holds: a fair scenario that fails shows a bug, of the operator or of the world.
 //! Deliberately does not know: how scenarios are made or made smaller.
 
-use chaos::fault::Trigger;
+use chaos::fault::{Target, Trigger};
 
 use crate::scenario::{
     Action, Expectation, Instruction, Scenario, actions::data::APPROVE, story::Story,
@@ -41,7 +41,11 @@ impl State {
     fn tell(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
         match instruction {
             Instruction::Do(Action::Strike(strike)) => {
-                self.lost += u32::from(strike.fault.row().destroys_data);
+                let is_many = strike.fault.target().is_some_and(Target::is_group)
+                    || matches!(strike.trigger, Trigger::Every(..));
+                if strike.fault.row().destroys_data {
+                    self.lost = self.lost.saturating_add(if is_many { 2 } else { 1 });
+                }
                 if self.story.claims_go {
                     self.lost = u32::MAX; // Whatever ends a pod may take the last copy.
                 }
@@ -81,7 +85,9 @@ impl State {
             Expectation::NothingLeft { .. } | Expectation::OnlyVolumesLeft { .. } if self.wrong => {
                 Err(late)
             }
-            Expectation::WritesReadable if self.wrong || self.lost > 0 => Err(late),
+            Expectation::WritesReadable | Expectation::SameData if self.wrong || self.lost > 0 => {
+                Err(late)
+            }
             Expectation::BackedUp { .. }
             | Expectation::Restored { .. }
             | Expectation::MomentStored { .. }

@@ -182,6 +182,9 @@ fn simpler_strikes(strike: ScheduledFault) -> Vec<ScheduledFault> {
             let earlier = shorter(span).into_iter().map(Trigger::In);
             simpler.extend(earlier.map(|trigger| ScheduledFault { trigger, fault }));
         }
+        Trigger::Every(span, _) => {
+            simpler.push(ScheduledFault { trigger: Trigger::In(span), fault })
+        }
         Trigger::When(_) => {
             simpler.push(ScheduledFault { trigger: Trigger::In(Span::SECOND), fault })
         }

@@ -13,7 +13,7 @@ use crate::faults::Fault;
 #[must_use]
 pub fn to_reach(kinds: &[Fault]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    for kind in kinds {
+    for kind in kinds.iter().filter(|kind| kind.row().is_drawn && kind.row().odds > 0.0) {
         let met = Circumstance::ALL.into_iter().filter(|(_, it)| can_meet(kind, *it));
         all.extend(met.map(|(words, _)| format!("{} {words}", kind.kind())));
         all.extend(Call::ALL.into_iter().filter_map(|(_, call)| (kind.row().meets)(call)));

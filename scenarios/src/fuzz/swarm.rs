@@ -31,7 +31,8 @@ impl Swarm {
     #[must_use]
     pub fn new(seed: Seed, of: &[Fault]) -> Self {
         let mut random = seed.stream("swarm");
-        let mut kinds: Vec<Fault> = of.to_vec();
+        let of: Vec<Fault> = of.iter().copied().filter(|kind| kind.row().is_drawn).collect();
+        let mut kinds = of.clone();
         kinds.retain(|kind| random.random_bool(kind.row().odds));
         if kinds.is_empty() {
             kinds.extend(of.choose(&mut random));
@@ -115,7 +116,8 @@ mod tests {
             kinds.collect::<std::collections::BTreeSet<String>>()
         };
         let all: std::collections::BTreeSet<_> = (0..200).flat_map(kinds).collect();
-        let drawn = Fault::kinds().into_iter().filter(|kind| kind.row().odds > 0.0);
+        let drawn =
+            Fault::kinds().into_iter().filter(|kind| kind.row().is_drawn && kind.row().odds > 0.0);
         assert_eq!(all.len(), drawn.count());
         assert!((0..20).all(|seed| kinds(seed).len() < all.len()));
     }

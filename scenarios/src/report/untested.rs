@@ -19,6 +19,7 @@ pub enum WhyUntested {
     CalledOff,
     LastedNoTime,
     NothingExpected,
+    HitNobody,
 }
 
 impl Untested {
@@ -35,6 +36,7 @@ impl fmt::Display for Untested {
             WhyUntested::RunWasOver => "never came, since the run was over before",
             WhyUntested::CalledOff => "never came, since `heal everything` came first",
             WhyUntested::LastedNoTime => "lasted no time, since `heal everything` came at once",
+            WhyUntested::HitNobody => "found nobody to hit when it was due",
             WhyUntested::NothingExpected => "nothing was expected and nobody waited after it",
         };
         write!(f, "{why}: `{}`", self.fault)

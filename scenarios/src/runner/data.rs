@@ -1,10 +1,18 @@
 //! Whether data is in the store, and comes back.
 //!
-//! Owns: expectations of backups, and of moments that the user has noted.
+//! Owns: expectations of backups, of moments that the user has noted, and that members agree.
 //! Always holds: what comes back after a restore is compared before any client writes again.
 
+use std::cell::Cell;
+
 use super::{Run, Stopped, Verdict};
-use crate::{scenario::Expectation, user::User};
+use crate::{
+    scenario::{Expectation, Span},
+    user::User,
+};
+
+/// Time in which all members have to tell their hash: a compaction reaches one after the other.
+const COMPARED_WITHIN_MS: u64 = 30_000;
 
 impl Run<'_> {
     pub(super) async fn data_is_safe(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
@@ -42,9 +50,21 @@ impl Run<'_> {
                 let missing = self.patiently(async |user, _| user.missing_from_moment().await);
                 holds(expectation, missing.await?)
             }
+            Expectation::SameData => self.same_data(expectation).await,
             // Others are about members, or about what Kubernetes has.
             _ => Ok(()),
         }
+    }
+
+    async fn same_data(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+        let (cluster, difference) = (&self.scenario.cluster, Cell::new(None));
+        let lacks = async |user: &User| {
+            let compared = user.compare_members(&cluster.name).await?;
+            Ok(compared.map(|found| difference.set(found)).err())
+        };
+        let within = Span::from_millis(COMPARED_WITHIN_MS).unwrap_or(Span::SECOND);
+        self.until_nothing_lacks(expectation, within, lacks).await?;
+        holds(expectation, difference.take())
     }
 }
 

@@ -73,6 +73,7 @@ impl Run<'_> {
             Expectation::BackedUp { .. }
             | Expectation::BackupNames { .. }
             | Expectation::BackupReadable
+            | Expectation::SameData
             | Expectation::Restored { .. }
             | Expectation::MomentStored { .. }
             | Expectation::MomentReadable => self.data_is_safe(expectation).await,

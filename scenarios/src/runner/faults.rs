@@ -5,13 +5,16 @@
 //! a file asks for at once has to hit somebody.
 //! Deliberately does not know: when faults are due, and how a world injects any (see [`crate::faults`]).
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use chaos::fault::{Circumstance, Trigger, Victim};
+use chaos::fault::{Circumstance, Target, Trigger, Victim};
 
 use super::{LOOK_EVERY, Run, Stopped, schedule::Lasting};
 use crate::{
-    faults::{Fault, Place, ScheduledFault},
+    faults::{Fault, Place, ScheduledFault, zones},
     report::Verdict,
     run::About,
     scenario::Cluster,
@@ -21,9 +24,6 @@ use crate::{
 
 /// Time between two questions to an API server that is away.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
-
-/// A fault found nobody to hit.
-struct Nobody;
 
 impl Run<'_> {
     /// Does what a scheduled fault says: now, or later.
@@ -61,6 +61,9 @@ impl Run<'_> {
         look_every: Duration,
     ) -> Result<(), Stopped> {
         let now = self.user.elapsed();
+        if let Some(traffic) = &self.traffic {
+            traffic.multiply(self.faults.load());
+        }
         let due = self.faults.next().map_or(limit, |at| at.saturating_sub(now));
         self.user.pass(look_every.min(limit).min(due)).await;
         self.due().await
@@ -111,10 +114,24 @@ impl Run<'_> {
     }
 
     async fn begin(&mut self, fault: Fault, must: bool) -> Result<(), Stopped> {
-        let Ok(victim) = self.victim(&fault) else {
+        let Some(target) = fault.target() else { return self.hit(fault, None, must).await };
+        let victims = self.victims(&fault, target).await?;
+        if victims.is_empty() {
             return self.nobody(fault, must);
-        };
-        let whom = victim.as_ref().map_or(String::new(), |victim| format!(" ({})", victim.pod));
+        }
+        for victim in victims {
+            self.hit(fault, Some(victim), must).await?;
+        }
+        Ok(())
+    }
+
+    async fn hit(
+        &mut self,
+        fault: Fault,
+        victim: Option<Victim>,
+        must: bool,
+    ) -> Result<(), Stopped> {
+        let whom = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
         self.note(format!("fault: {fault}{whom}"));
         let now = self.user.elapsed();
         if self.faults.prolong(&fault, victim.as_ref(), now) {
@@ -140,15 +157,23 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Whom the fault hits, when it hits a member.
-    fn victim(&self, fault: &Fault) -> Result<Option<Victim>, Nobody> {
-        let Some(target) = fault.target() else {
-            return Ok(None);
+    /// The members that the fault hits, as they were seen last.
+    async fn victims(&mut self, fault: &Fault, target: Target) -> Result<Vec<Victim>, Stopped> {
+        let zones = match target {
+            Target::Zone => self.patiently(async |user, _| zones(user.world.kube()).await).await?,
+            _ => BTreeMap::new(),
         };
-        let needs_a_node = fault.row().place == Place::Node;
-        let victim = self.last.as_ref().and_then(|look| target.find(look));
-        let victim = victim.filter(|victim| !needs_a_node || !victim.node.is_empty());
-        victim.map(Some).ok_or(Nobody)
+        let Some(look) = &self.last else { return Ok(Vec::new()) };
+        let mut victims = match fault.peer() {
+            Some(peer) => target.find_link(peer, look).into_iter().collect(),
+            None => target.find_all(look, &zones),
+        };
+        if fault.row().place == Place::Node {
+            // A machine is hit once, however many of them it has.
+            let mut nodes = BTreeSet::new();
+            victims.retain(|it| !it.node.is_empty() && nodes.insert(it.node.clone()));
+        }
+        Ok(victims)
     }
 
     /// Notes what a fault meets, and that it was there.
@@ -174,6 +199,7 @@ impl Run<'_> {
             let verdict = Verdict::Crash;
             return Err(Stopped { verdict, reason });
         }
+        self.missed(&fault);
         Ok(())
     }
 

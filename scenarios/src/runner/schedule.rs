@@ -26,13 +26,15 @@ pub struct FaultSchedule {
 #[derive(Clone, Copy, Debug)]
 enum Due {
     At(Duration),
+    /// It has come, and goes on for as long as nobody calls it off.
+    Again(Duration),
     When(Situation),
 }
 
 impl Due {
     fn is_now(self, now: Duration, look: Option<&Observation>) -> bool {
         match self {
-            Self::At(at) => at <= now,
+            Self::At(at) | Self::Again(at) => at <= now,
             Self::When(situation) => look.is_some_and(|look| situation.is_seen(look)),
         }
     }
@@ -55,7 +57,7 @@ impl FaultSchedule {
     pub fn announce(&mut self, scheduled: ScheduledFault, now: Duration) {
         let due = match scheduled.trigger {
             Trigger::Now => Due::At(now),
-            Trigger::In(span) => Due::At(now + span.duration()),
+            Trigger::In(span) | Trigger::Every(span, _) => Due::At(now + span.duration()),
             Trigger::When(situation) => Due::When(situation),
         };
         self.announced.push((due, scheduled));
@@ -65,7 +67,7 @@ impl FaultSchedule {
     #[must_use]
     pub fn next(&self) -> Option<Duration> {
         let comes = self.announced.iter().filter_map(|(due, _)| match due {
-            Due::At(at) => Some(*at),
+            Due::At(at) | Due::Again(at) => Some(*at),
             Due::When(_) => None,
         });
         comes.chain(self.next_end()).min()
@@ -80,8 +82,9 @@ impl FaultSchedule {
     /// Takes the faults that begin now, by the clock or by what was seen last.
     pub fn take_due(&mut self, now: Duration, look: Option<&Observation>) -> Vec<Fault> {
         let due = |due: &Due| due.is_now(now, look);
-        let taken = self.announced.extract_if(.., |(it, _)| due(it));
-        taken.map(|(_, scheduled)| scheduled.fault).collect()
+        let taken: Vec<_> = self.announced.extract_if(.., |(it, _)| due(it)).collect();
+        self.announced.extend(taken.iter().filter_map(|(_, scheduled)| next_time(*scheduled, now)));
+        taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
     /// What is wrong in the same place already only stays so for longer: two ends of one fault would
@@ -93,7 +96,7 @@ impl FaultSchedule {
         let known = self
             .lasting
             .iter_mut()
-            .find(|it| it.fault.kind() == fault.kind() && it.place() == place(fault, victim));
+            .find(|it| it.fault.is_like(fault) && it.place() == place(fault, victim));
         let is_known = known.is_some();
         if let Some(known) = known {
             known.until = known.until.max(now + span.duration());
@@ -133,7 +136,7 @@ impl FaultSchedule {
     /// What was announced and has not come, as the scenario says it.
     #[must_use]
     pub fn announced(&self) -> Vec<String> {
-        let faults = self.announced.iter();
+        let faults = self.announced.iter().filter(|(due, _)| !matches!(due, Due::Again(_)));
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
@@ -152,6 +155,12 @@ impl FaultSchedule {
         for lasting in &mut self.lasting {
             lasting.until = lasting.until.min(now);
         }
+    }
+
+    /// By how much the faults that last multiply what clients do: the largest counts.
+    #[must_use]
+    pub fn load(&self) -> u32 {
+        self.lasting.iter().filter_map(|it| it.fault.factor()).max().unwrap_or(1)
     }
 
     /// Whether no fault lasts.
@@ -174,17 +183,30 @@ impl FaultSchedule {
 }
 
 impl Lasting {
-    fn place(&self) -> Option<&str> {
+    fn place(&self) -> Option<[&str; 2]> {
         place(&self.fault, self.victim.as_ref())
     }
 }
 
-/// Where a fault is: machines are shared by pods.
-fn place<'a>(fault: &Fault, victim: Option<&'a Victim>) -> Option<&'a str> {
-    victim.map(|victim| match fault.row().place {
-        Place::Node => victim.node.as_str(),
-        _ => victim.uid.as_str(),
-    })
+/// Where a fault is: machines are shared by pods, and a link is the same from both ends.
+fn place<'a>(fault: &Fault, victim: Option<&'a Victim>) -> Option<[&'a str; 2]> {
+    let victim = victim?;
+    let own = if fault.row().place == Place::Node { &victim.node } else { &victim.uid };
+    let mut ends = [own.as_str(), victim.peer.as_ref().map_or("", |peer| &peer.uid)];
+    ends.sort_unstable();
+    Some(ends)
+}
+
+/// What is left of a fault that has come now.
+fn next_time(came: ScheduledFault, now: Duration) -> Option<(Due, ScheduledFault)> {
+    let Trigger::Every(span, times) = came.trigger else { return None };
+    let at = now + span.duration();
+    let trigger = match times {
+        None => return Some((Due::Again(at), came)),
+        Some(0 | 1) => return None,
+        Some(times) => Trigger::Every(span, Some(times - 1)),
+    };
+    Some((Due::At(at), ScheduledFault { trigger, ..came }))
 }
 
 #[cfg(test)]
@@ -203,7 +225,12 @@ mod tests {
     }
 
     fn victim(uid: &str) -> Option<Victim> {
-        Some(Victim { pod: "demo-0".to_owned(), uid: uid.to_owned(), node: "node-1".to_owned() })
+        Some(Victim {
+            pod: "demo-0".to_owned(),
+            uid: uid.to_owned(),
+            node: "node-1".to_owned(),
+            peer: None,
+        })
     }
 
     #[test]
@@ -218,6 +245,19 @@ mod tests {
         assert!(schedule.take_ended(seconds(14)).is_empty());
         assert_eq!(schedule.take_ended(seconds(15)).len(), 1);
         assert!(schedule.is_over());
+    }
+
+    #[test]
+    fn a_fault_repeats_so_many_times_or_for_ever() {
+        for (times, expected) in [(Some(3), &[1, 2, 3][..]), (None, &[1, 2, 3, 4, 5])] {
+            let mut schedule = FaultSchedule::default();
+            let trigger = Trigger::Every(Span::SECOND, times);
+            schedule.announce(ScheduledFault { trigger, fault: paused(1) }, seconds(0));
+            assert_eq!(schedule.announced().len(), 1);
+            let came = (0..=5).filter(|at| !schedule.take_due(seconds(*at), None).is_empty());
+            assert_eq!(came.collect::<Vec<_>>(), expected);
+            assert!(schedule.announced().is_empty(), "nothing is owed");
+        }
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! Faults that have tested nothing.
 //!
-//! Owns: which of them a green run has to tell of: those that never came, those that lasted no time,
+//! Owns: which of them a green run has to tell of: those that never came, hit nobody or lasted no time,
 //! and those after which nobody looked.
 //! Always holds: each is told once.
 
 use super::{LOOK_EVERY, Run, Stopped};
 use crate::{
+    faults::Fault,
     report::{Untested, WhyUntested},
     scenario::Expectation,
 };
@@ -29,6 +30,13 @@ impl Run<'_> {
         self.note_untested(young, WhyUntested::LastedNoTime);
     }
 
+    /// Notes a fault that was announced, and found nobody. A soak tells of none, and must not grow by them.
+    pub(super) fn missed(&mut self, fault: &Fault) {
+        if !self.leaves_out_what_cannot_be_done {
+            self.note_untested(vec![fault.to_string()], WhyUntested::HitNobody);
+        }
+    }
+
     /// All of them, at the end of a run that passed.
     pub(super) fn untested(&mut self) -> Vec<Untested> {
         self.note_untested(self.faults.announced(), WhyUntested::RunWasOver);
@@ -38,6 +46,10 @@ impl Run<'_> {
     }
 
     fn note_untested(&mut self, faults: Vec<String>, why: WhyUntested) {
-        self.untested.extend(faults.into_iter().map(|fault| Untested { fault, why }));
+        for untested in faults.into_iter().map(|fault| Untested { fault, why }) {
+            if !self.untested.contains(&untested) {
+                self.untested.push(untested);
+            }
+        }
     }
 }

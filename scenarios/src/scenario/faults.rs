@@ -49,8 +49,12 @@ fn say(row: &'static Row) -> Sentence {
 /// The fault with the sentence's values, now.
 pub(super) fn fault(kind: Fault, values: &[Value]) -> Option<Statement> {
     let mut fault = kind;
-    for value in values {
+    let slots = kind.row().words.split(' ').filter(|word| word.starts_with('<'));
+    for (slot, value) in slots.zip(values) {
         fault = match (value, fault.call()) {
+            (Value::Member(peer), _) if slot == "<peer>" => fault.with_peer(*peer),
+            (Value::Span(delay), _) if slot == "<delay>" => fault.with_delay(*delay),
+            (Value::Number(factor), _) => fault.with_factor(*factor),
             (Value::Member(whom), _) => fault.hitting(*whom),
             (Value::Span(span), _) => fault.lasting(*span),
             (Value::Nth(nth), Some((_, call))) => fault.at(nth.0, call),

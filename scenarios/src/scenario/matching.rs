@@ -117,9 +117,10 @@ fn fit(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Value>, Mismat
 fn misfit(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mismatch {
     let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
     let second = match first.as_deref() {
-        _ if slot != "member" => &[][..],
+        _ if !matches!(slot, "member" | "peer") => &[][..],
         Some("the") => &["leader"],
-        Some("a") => &["follower", "learner"],
+        Some("a") => &["follower", "learner", "majority", "zone"],
+        Some("all") => &["members"],
         _ => &[],
     };
     Mismatch {

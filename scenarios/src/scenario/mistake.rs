@@ -11,6 +11,26 @@ use super::{
     words::Word,
 };
 
+/// More sentences than these help nobody who looks for one.
+const LISTED: usize = 12;
+
+/// How sentences begin, each with the words that people try for it.
+const MEANT: &[(&str, &[&str])] = &[
+    ("cut", &["partition", "isolate", "disconnect", "split", "block", "drop"]),
+    ("in", &["after", "at", "later"]),
+    ("every", &["repeat", "loop", "each"]),
+    ("kill", &["crash", "terminate", "oom"]),
+    ("switch off", &["reboot", "shutdown", "shut", "power"]),
+    ("slow down", &["delay", "lag", "latency", "overload"]),
+    ("multiply the traffic", &["load", "increase", "burst", "traffic"]),
+    ("close the node", &["cordon"]),
+    ("wait", &["sleep"]),
+    ("expect", &["assert", "check", "verify", "ensure"]),
+    ("heal everything", &["recover", "repair", "fix", "reconnect"]),
+    ("scale to", &["resize", "shrink"]),
+    ("back up", &["backup", "snapshot"]),
+];
+
 /// The diagnostic for line `number`, which reads `text`.
 pub(super) fn refuse(
     words: &[Word],
@@ -37,7 +57,28 @@ pub(super) fn refuse(
     };
     diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
     diagnostic.allowed = allowed(words, mismatch, place);
+    let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
+    if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > LISTED) {
+        unknown_beginning(&mut diagnostic, &word.text, near, place);
+    }
     diagnostic
+}
+
+/// Nearly everything could stand there, so only what was probably meant is listed.
+fn unknown_beginning(diagnostic: &mut Diagnostic, word: &str, near: Option<&str>, place: Place) {
+    let typed = word.to_ascii_lowercase();
+    let is_mark = !typed.contains(char::is_alphabetic);
+    let meant = MEANT.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
+    let meant = meant.map(|(begin, _)| *begin).or(near).filter(|_| !is_mark);
+    diagnostic.message = format!("nothing that may stand here begins with `{word}`");
+    diagnostic.help = Some(match meant {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None if is_mark => format!("leave out `{word}`: lines have no marks or numbers"),
+        None => "`scenarios language` lists every sentence".to_owned(),
+    });
+    let here = sentences().filter(|sentence| sentence.places.contains(&place));
+    let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
+    diagnostic.allowed = here.map(|it| wording(&it.form)).filter(is_meant).take(LISTED).collect();
 }
 
 fn either(expected: &[String]) -> String {

@@ -11,6 +11,7 @@
 //! makes sense when), [`schedule`](mod@schedule), [`print`](mod@print), [`diagnostic`] and `mistake` (how a mistake is shown).
 
 pub mod actions;
+mod aim;
 pub mod condition;
 pub mod diagnostic;
 pub mod faults;
@@ -152,6 +153,8 @@ pub enum Expectation {
     },
     /// Every write that was acknowledged so far can be read back.
     WritesReadable,
+    /// Every member has the same keys, with the same history.
+    SameData,
     /// The user's own objects are as the user made them.
     OwnUntouched,
     /// No invariant was violated at any time so far.
@@ -179,6 +182,7 @@ impl Expectation {
             | Self::BackupReadable
             | Self::MomentReadable
             | Self::WritesReadable
+            | Self::SameData
             | Self::OwnUntouched
             | Self::NoViolation => Duration::ZERO,
         }

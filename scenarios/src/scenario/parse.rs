@@ -7,7 +7,9 @@ use simulator::kubernetes::control_plane::Reach;
 
 use super::{
     Action, Cluster, Diagnostic, Expectation, Instruction, RunAs, Scenario, Step, Surroundings,
-    Traffic, matching,
+    Traffic,
+    aim::{Aims, stranger},
+    matching,
     mistake::refuse,
     sentence::{Place, Statement},
     story::Story,
@@ -112,7 +114,15 @@ impl<'a> Reader<'a> {
             return;
         }
         match matching::read(&words, self.place) {
-            Ok(statement) => self.statement(statement, line),
+            Ok(statement) => {
+                if let (Statement::Do(Action::Strike(_)), Some(cluster)) =
+                    (&statement, &self.cluster)
+                {
+                    self.diagnostics
+                        .extend(stranger(&words, &cluster.name).map(|why| line.whole(why)));
+                }
+                self.statement(statement, line);
+            }
             Err(mismatch) => {
                 let refused = refuse(&words, &mismatch, (line.number, line.text), self.place);
                 self.diagnostics.push(refused);
@@ -204,8 +214,10 @@ impl<'a> Reader<'a> {
         }
         if let Some(cluster) = &self.cluster {
             let mut story = Story::new(cluster, self.traffic.is_some(), &self.surroundings.own);
+            let has_zones = self.surroundings.places.volumes == Reach::Zone;
+            let mut aims = Aims { pods: Some(cluster.size), has_zones };
             for (instruction, number, text) in &self.told {
-                if let Err(why) = story.tell(instruction) {
+                if let Err(why) = story.tell(instruction).and_then(|()| aims.tell(instruction)) {
                     self.diagnostics.push(Line { number: *number, text }.whole(why));
                     break; // What follows would only repeat that the story went astray here.
                 }

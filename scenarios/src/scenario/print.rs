@@ -140,6 +140,7 @@ impl fmt::Display for Expectation {
                 write!(f, "expect no write stalled longer than {longest}")
             }
             Self::WritesReadable => f.write_str("expect every acknowledged write is readable"),
+            Self::SameData => f.write_str("expect all members have the same data"),
             Self::OwnUntouched => f.write_str("expect the user's own objects are untouched"),
             Self::NoViolation => f.write_str("expect no invariant was violated"),
         }

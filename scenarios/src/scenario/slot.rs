@@ -11,6 +11,10 @@ use chaos::fault::{Call, Nth, Target};
 use super::{Condition, EtcdVersion, MAX_SIZE, Span, own, version, words::Word};
 use crate::faults::Fault;
 
+/// Numbers that people spell out.
+const NUMBERS: [&str; 11] =
+    ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"];
+
 /// A value that filled a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
@@ -58,14 +62,14 @@ impl fmt::Display for Value {
 pub(super) fn width(slot: &str, words: &[Word]) -> usize {
     let is_apart = || match words {
         [number, unit, ..] => {
-            let is_number = number.text.bytes().all(|byte| byte.is_ascii_digit());
+            let is_number = number.text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
             is_number && format!("1{}", unit.text).parse::<Span>().is_ok()
         }
         _ => false,
     };
     match slot {
-        "member" => 2,
-        "duration" if is_apart() => 2,
+        "member" | "peer" if words.first().is_none_or(|it| in_one_word(it).is_none()) => 2,
+        "duration" | "delay" if is_apart() => 2,
         _ => 1,
     }
 }
@@ -75,7 +79,7 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
     let Some(word) = words.first() else {
         return Err(format!("{} is missing", describe(slot)));
     };
-    if slot == "member" {
+    if matches!(slot, "member" | "peer") {
         return member(words);
     }
     let text = word.text.as_str();
@@ -93,7 +97,9 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
         "keys" => number(text, 1, 10_000),
         "mebibytes" => number(text, 1, 65_536),
         "gibibytes" => number(text, 1, 1024),
-        "duration" => {
+        "times" => number(text, 1, 10_000),
+        "factor" => number(text, 2, 100),
+        "duration" | "delay" => {
             let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
             texts.concat().parse().map(Value::Span)
         }
@@ -116,19 +122,47 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
 fn number(text: &str, least: u32, most: u32) -> Result<Value, String> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     let number = digits.then(|| text.parse::<u32>().ok()).flatten();
+    let spelt = (0..).zip(NUMBERS).find(|(_, word)| word.eq_ignore_ascii_case(text));
+    let number = number.or(spelt.map(|(number, _)| number));
     match number.filter(|number| (least..=most).contains(number)) {
         Some(number) => Ok(Value::Number(number)),
         None => Err(format!("`{text}` is not a number from {least} to {most}")),
     }
 }
 
+/// The cluster and the ordinal in the name of a pod.
+pub(super) fn pod(word: &Word) -> Option<(&str, u32)> {
+    let (cluster, ordinal) = word.text.rsplit_once('-')?;
+    Some((cluster, ordinal.parse().ok().filter(|ordinal| *ordinal <= MAX_SIZE)?))
+}
+
+/// A role without its article, or a pod as every line of output names it.
+fn in_one_word(word: &Word) -> Option<Target> {
+    match word.text.to_ascii_lowercase().as_str() {
+        "leader" => Some(Target::Leader),
+        "follower" => Some(Target::Follower),
+        "learner" => Some(Target::Learner),
+        _ => pod(word).map(|(_, ordinal)| Target::Ordinal(ordinal)),
+    }
+}
+
 fn member(words: &[Word]) -> Result<Value, String> {
+    if let Some(target) = words.first().and_then(in_one_word) {
+        return Ok(Value::Member(target));
+    }
     let texts: Vec<String> = words.iter().map(|word| word.text.to_ascii_lowercase()).collect();
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     let target = match texts[..] {
         ["the", "leader"] => Target::Leader,
         ["a", "follower"] => Target::Follower,
         ["a", "learner"] => Target::Learner,
+        ["a", "majority"] => Target::Majority,
+        ["a", "zone"] => Target::Zone,
+        ["all", "members"] => Target::All,
+        [count, "followers"] => match number(count, 2, MAX_SIZE - 1)? {
+            Value::Number(count) => Target::Followers(count),
+            _ => return Err(format!("`{count}` is not a number")),
+        },
         ["member", ordinal] => match number(ordinal, 0, MAX_SIZE)? {
             Value::Number(ordinal) => Target::Ordinal(ordinal),
             _ => return Err(format!("`{ordinal}` is not a number")),
@@ -167,11 +201,16 @@ pub(super) fn describe(slot: &str) -> &'static str {
         "keys" => "a number of keys",
         "mebibytes" => "a number of mebibytes",
         "gibibytes" => "a number of gibibytes",
-        "duration" => "a duration",
+        "duration" | "delay" => "a duration",
+        "times" => "a number of times",
+        "factor" => "a factor",
         "version" => "a version of etcd",
         "name" => "a name",
         "title" => "a title",
-        "member" => "`the leader`, `a follower`, `a learner` or `member N`",
+        "member" => {
+            "`the leader`, `a follower`, `a learner`, `member N`, `N followers`, `a majority`, `a zone` or `all members`"
+        }
+        "peer" => "`the leader`, `a follower`, `a learner` or `member N`",
         "nth" => "`next`, `2nd`, `3rd` or the like",
         "call" => "a call of the operator",
         "fault" => "what goes wrong",

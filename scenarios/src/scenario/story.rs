@@ -104,6 +104,9 @@ impl Story {
             Instruction::Do(Action::Strike(strike)) if strike.fault.target().is_some() => {
                 self.exists().map(drop)
             }
+            Instruction::Do(Action::Strike(strike)) if strike.fault.factor().is_some() => {
+                self.has_clients()
+            }
             Instruction::Do(Action::Strike(_) | Action::Wait(_) | Action::Heal) => Ok(()),
             Instruction::Expect(expectation) => self.expect(expectation),
         }
@@ -211,6 +214,13 @@ impl Story {
             | Expectation::MomentStored { .. }
             | Expectation::MomentReadable => self.expect_data(expectation)?,
             Expectation::NoStall { .. } | Expectation::WritesReadable => self.readable()?,
+            Expectation::SameData => {
+                if self.exists()? == 0 {
+                    return Err(
+                        "there is nobody to compare while the cluster is at size 0".to_owned()
+                    );
+                }
+            }
             Expectation::OwnUntouched if self.own.is_empty() => {
                 let why = "the user has nothing of their own at this point";
                 return Err(format!("{why}: `a ConfigMap named NAME exists` comes first"));
@@ -283,10 +293,15 @@ impl Story {
         }
     }
 
-    fn readable(&self) -> Result<(), String> {
+    fn has_clients(&self) -> Result<(), String> {
         if !self.traffic {
             return Err("nothing is ever written: the file has no `traffic:` line".to_owned());
         }
+        Ok(())
+    }
+
+    fn readable(&self) -> Result<(), String> {
+        self.has_clients()?;
         match self.exists()? {
             0 if self.elsewhere > Some(0) => Ok(()),
             0 => Err("nothing can be read while the cluster is at size 0".to_owned()),

@@ -14,6 +14,7 @@ mod endpoint;
 mod files;
 mod filling;
 mod forgetting;
+mod hashes;
 mod issuer;
 mod kinds;
 mod members;

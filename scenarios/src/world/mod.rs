@@ -148,7 +148,7 @@ pub trait World: Send + Sync {
         Err(lacks(""))
     }
 
-    /// Disturbs the way between a member and everybody else.
+    /// Disturbs the way between a member and its peer, if the victim has one, or else everybody.
     async fn disturb(&self, _: &Strike, _: Packets) -> Done {
         Err(lacks(""))
     }

@@ -20,6 +20,8 @@ pub struct Strike {
     /// Whom it hits; nobody, if it hits no member.
     pub victim: Victim,
     pub lasts: Duration,
+    /// By how much it makes something late, where its sentence says so.
+    pub delay: Duration,
     /// The operator's call that it waits for.
     pub call: (u32, Call),
     ends: Mutex<Vec<End>>,
@@ -42,6 +44,7 @@ impl Strike {
             cluster: cluster.to_owned(),
             victim: victim.cloned().unwrap_or_default(),
             lasts,
+            delay: Duration::ZERO,
             call,
             ends: Mutex::default(),
         }

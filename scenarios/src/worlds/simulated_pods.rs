@@ -74,7 +74,9 @@ impl Pods {
         match (self, packets) {
             (Self::Simulated(pods), packets) => disturb(pods, it, packets, others),
             #[cfg(target_os = "linux")]
-            (Self::Processes(faults), Packets::Lost { to: true, from: true }) => {
+            (Self::Processes(faults), Packets::Lost { to: true, from: true })
+                if it.victim.peer.is_none() =>
+            {
                 let (at_the_end, pod) = (faults.clone(), it.victim.pod.clone());
                 it.ends_with(move || {
                     let plugged = unless_gone(at_the_end.plug(NAMESPACE, &pod, true));
@@ -98,6 +100,8 @@ fn disturb(pods: &SimPods, it: &Strike, packets: Packets, others: &[HostId]) -> 
     };
     let peers = pods.runtime.hosts_in(NAMESPACE).into_iter().filter(|peer| *peer != host);
     let links = peers.chain(others.iter().copied());
+    let only = it.victim.peer.as_ref().map(|peer| pods.runtime.host_of(NAMESPACE, &peer.pod));
+    let links = links.filter(|peer| only.is_none_or(|only| only == Some(*peer)));
     let links = links.flat_map(|peer| [(to_it, peer, host), (from_it, host, peer)]);
     let links: Vec<(HostId, HostId)> =
         links.filter(|(wanted, ..)| *wanted).map(|(_, from, to)| (from, to)).collect();

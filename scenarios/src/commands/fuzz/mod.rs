@@ -56,11 +56,13 @@ pub(super) fn campaign(options: &Fuzz) -> Result<Over, CommandFailed> {
 
 /// The kinds of faults with these words in their names, or all, without those.
 pub(super) fn kinds(only: &[String], without: &[String]) -> Result<Vec<Fault>, CommandFailed> {
-    let all = Fault::kinds();
+    let mut all = Fault::kinds();
+    all.retain(|kind| kind.row().is_drawn);
     let known: Vec<String> = all.iter().map(Fault::kind).collect();
     for word in only.iter().chain(without) {
         if !known.iter().any(|kind| kind.contains(word.as_str())) {
-            let text = format!("error: no fault is called `{word}`: {}", known.join(", "));
+            let text =
+                format!("error: no fault that is drawn is called `{word}`: {}", known.join(", "));
             return Err(CommandFailed::BadInput(text));
         }
     }

@@ -31,10 +31,28 @@ static SENTENCES: &[Sentence] = &[
         Make::Action(|values| span(values).map(Action::Wait)),
     ),
     Sentence::new(
+        "wait for <duration>",
+        &[Place::Step],
+        "the same",
+        Make::Action(|values| span(values).map(Action::Wait)),
+    ),
+    Sentence::new(
         "in <duration> : <fault>",
         &[Place::Step],
         "something goes wrong after a while; the step goes on",
         Make::Action(later),
+    ),
+    Sentence::new(
+        "every <duration> : <fault>",
+        &[Place::Step],
+        "it goes wrong after each such while, until `heal everything`; the step goes on",
+        Make::Action(again),
+    ),
+    Sentence::new(
+        "every <duration> , <times> times : <fault>",
+        &[Place::Step],
+        "the same, so many times",
+        Make::Action(again),
     ),
     Sentence::new(
         "heal everything",
@@ -73,4 +91,15 @@ fn later(values: &[Value]) -> Option<Action> {
     };
     let (trigger, fault) = (Trigger::In(*span), *fault);
     Some(Action::Strike(ScheduledFault { trigger, fault }))
+}
+
+fn again(values: &[Value]) -> Option<Action> {
+    let (span, times, fault) = match values {
+        [Value::Span(span), Value::Fault(fault)] => (span, None, fault),
+        [Value::Span(span), Value::Number(times), Value::Fault(fault)] => {
+            (span, Some(*times), fault)
+        }
+        _ => return None,
+    };
+    Some(Action::Strike(ScheduledFault { trigger: Trigger::Every(*span, times), fault: *fault }))
 }

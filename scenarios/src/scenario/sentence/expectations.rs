@@ -18,6 +18,10 @@ pub(super) static SENTENCES: &[Sentence] = &[
             Some(Expectation::Members { count, within })
         },
     ),
+    read("expect <size> members|member", "the same, within 5m", |values| {
+        let [Number(count)] = values else { return None };
+        Some(Expectation::Members { count: *count, within: chaos::Span::from_millis(300_000)? })
+    }),
     read(
         "expect <size> members|member for <duration>",
         "the same, without any change for so long",
@@ -49,6 +53,10 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "the status says so of this condition",
         condition,
     ),
+    read("expect <condition> within <duration>", "the status says that it is true", |values| {
+        let [Condition(kind), Span(within)] = values else { return None };
+        Some(Expectation::Condition { kind: *kind, holds: true, within: *within })
+    }),
     read(
         "expect a complete backup within <duration>",
         "the backup that was asked for last is in its store",
@@ -96,6 +104,11 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect every acknowledged write is readable",
         "what a client was told is written can be read back, every single write",
         Expectation::WritesReadable,
+    ),
+    always(
+        "expect all members have the same data",
+        "each is asked for the hash of all keys and their history, at the same revision",
+        Expectation::SameData,
     ),
     always(
         "expect what was backed up is readable",

@@ -215,6 +215,10 @@ impl World for KubeWorld {
         })?;
         self.will_run(it, Offer::Heal, self.told())?;
         for other in self.others(own) {
+            let is_at_it = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
+            if it.victim.peer.as_ref().is_some_and(|peer| !is_at_it(&peer.uid)) {
+                continue;
+            }
             for (_, from, to) in
                 [(to, other, own), (from, own, other)].into_iter().filter(|(wanted, ..)| *wanted)
             {
