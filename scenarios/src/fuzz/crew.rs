@@ -118,6 +118,7 @@ fn without_answer(task: &Task, why: &str) -> Answer {
         world_ms: 0,
         object_counts: Default::default(),
         lost: true,
+        broken: None,
     };
     Answer { attempt, page: None, is_remembered: task.is_remembered }
 }

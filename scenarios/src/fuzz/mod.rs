@@ -5,11 +5,12 @@
 //! Always holds: a seed gives the same scenario and the same outcome in the same build.
 //! Deliberately does not know: how many attempts are made, and by which process.
 //!
-//! Reading order: this file, [`generate`], [`story`], [`fair`] (which schedules prove something), [`shrink`];
+//! Reading order: this file, [`generate`], [`story`], [`fair`] (which schedules prove something), [`cut`], [`shrink`];
 //! then [`soak`], and campaigns: [`crew`] (many processes, each a [`worker`]), [`situations`] (what is to be reached),
 //! [`tally`] and [`found`] (what came out), [`smaller`] (what came out, made small in time).
 
 pub mod crew;
+pub mod cut;
 pub mod fair;
 pub mod found;
 pub mod generate;
@@ -63,6 +64,8 @@ pub struct Attempt {
     pub object_counts: BTreeMap<String, Lives>,
     /// Whether it came to no end of its own: it hung, or took its process with it.
     pub lost: bool,
+    /// Where in the story a rule was broken first.
+    pub broken: Option<cut::Position>,
 }
 
 /// By what two failures are held to be the same.
@@ -90,6 +93,7 @@ impl Attempt {
             world_ms: u64::try_from(outcome.took.as_millis()).unwrap_or(u64::MAX),
             object_counts: outcome.object_counts.clone(),
             lost: false,
+            broken: None,
         }
     }
 
@@ -128,10 +132,11 @@ pub fn attempt_heard(
     hear: Tell<'_>,
 ) -> (Attempt, Ran) {
     let request = Request { planted, ..Request::new(scenario.clone(), seed) };
-    let mut writes = 0;
+    let (mut writes, mut steps) = (0, Vec::new());
     let mut tell = |event| {
         if let Event::Ended(step) = &event {
             writes += step.calls.as_ref().map_or(0, Calls::writes);
+            steps.push(step.began);
         }
         hear(event);
     };
@@ -141,7 +146,8 @@ pub fn attempt_heard(
         Ok(Err(cannot)) => Ran::crashed(cannot.to_string(), Duration::ZERO),
         Err(panic) => Ran::crashed(panicked(&*panic), Duration::ZERO),
     };
-    (Attempt::of(seed, &ran.outcome, writes), ran)
+    let broken = ran.outcome.violations.first().and_then(|it| cut::Position::of(it.at, &steps));
+    (Attempt { broken, ..Attempt::of(seed, &ran.outcome, writes) }, ran)
 }
 
 /// What is said of a run that panicked.

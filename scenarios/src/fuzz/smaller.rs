@@ -11,6 +11,7 @@ use simulator::determinism::wall_time;
 
 use super::{
     Attempt,
+    cut::endings,
     shrink::shrink,
     worker::{Answer, Task, Worker},
 };
@@ -54,7 +55,7 @@ pub fn make_smaller(
     let (mut worker, mut trouble) = (None, None);
     let (mut answer, mut tried, mut smallest) = (None, 0, scenario.clone());
     let mut fails = |candidate: &Scenario| {
-        if is_over() || trouble.is_some() {
+        if is_over() || tried >= limits.tries || trouble.is_some() {
             return false;
         }
         let hired = worker.take().map_or_else(|| Worker::hire(arguments), Ok);
@@ -79,6 +80,8 @@ pub fn make_smaller(
         }
         fails
     };
-    let scenario = shrink(scenario, limits.tries, &mut fails).scenario;
+    let mut endings = failed.broken.into_iter().flat_map(|at| endings(scenario, at));
+    let cut = endings.find(|ending| fails(ending));
+    let scenario = shrink(cut.as_ref().unwrap_or(scenario), limits.tries, &mut fails).scenario;
     trouble.map_or(Ok(Smallest { scenario, answer, tried }), Err)
 }
