@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use chaos::{
     Observation,
+    destructive_call::Act,
     observation::{Listed, Pod, Resource},
 };
 
@@ -18,6 +19,7 @@ pub(super) fn changes(before: Option<&Observation>, now: &Observation) -> Vec<St
     let before = before.unwrap_or(&nothing);
     let mut told = Vec::new();
     pods(&before.pods, &now.pods, &mut told);
+    removals(before, now, &mut told);
     members(before, now, &mut told);
     leader(before, now, &mut told);
     resource(before.resource.as_ref(), now.resource.as_ref(), &mut told);
@@ -66,6 +68,15 @@ fn pods(before: &[Pod], now: &[Pod], told: &mut Vec<String>) {
         if !news.is_empty() {
             told.push(format!("pod {} {}", pod.name, news.join(", ")));
         }
+    }
+}
+
+/// That a member is gone does not say by whose hand.
+fn removals(before: &Observation, now: &Observation, told: &mut Vec<String>) {
+    for call in &now.destructive_calls {
+        let Act::RemovesMember(id) = call.act else { continue };
+        let whom = by_id(before).get(&id).map(|member| format!(" ({})", name(member, before)));
+        told.push(format!("operator: {}{}", call.call, whom.unwrap_or_default()));
     }
 }
 

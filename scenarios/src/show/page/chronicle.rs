@@ -75,6 +75,17 @@ impl Chronicle {
         }
     }
 
+    /// What there is of the time up to then.
+    #[must_use]
+    pub fn until(&self, end: Duration) -> Self {
+        let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();
+        Self {
+            snapshots: self.snapshots.iter().filter(|it| it.at <= end).cloned().collect(),
+            faults: faults.map(|bar| Bar { to: bar.to.filter(|to| *to <= end), ..bar }).collect(),
+            marks: self.marks.iter().filter(|it| it.at <= end).cloned().collect(),
+        }
+    }
+
     /// What was seen, in order.
     #[must_use]
     pub fn snapshots(&self) -> &[ClusterSnapshot] {

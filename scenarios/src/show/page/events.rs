@@ -75,6 +75,7 @@ fn class_of(what: &str) -> &'static str {
     match what.split([' ', ':']).next() {
         Some("fault") => "fault",
         Some("user") => "user",
+        Some("operator") => "operator",
         Some("VIOLATION") => "violation",
         Some("status") => "status",
         _ => "",

@@ -24,6 +24,9 @@ use crate::{
 /// What fits on a screen.
 const THE_END: Duration = Duration::from_secs(120);
 
+/// What is shown at first of the time after a rule was broken.
+const AFTERWARDS: Duration = Duration::from_secs(3);
+
 /// The page of a run.
 #[must_use]
 pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> String {
@@ -56,20 +59,49 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
         let _ = writeln!(html, "<p class=\"said\">{}</p>", escape(&line));
     }
     let _ = writeln!(html, "<p>reproduce: <code>{}</code></p>", escape(&subject.reproduce));
-    html.push_str(&pictures(report, chronicle));
+    let early = up_to_the_violation(report);
+    html.push_str(&pictures(report, early.as_ref(), chronicle));
     html.push_str("<div class=\"columns\">\n");
-    html.push_str(&events::list(report));
+    html.push_str(&events::list(early.as_ref().unwrap_or(report)));
     let _ = writeln!(
         html,
-        "<section>\n<h2>Scenario</h2>\n<pre>{}</pre>\n</section>\n</div>\n</body>\n</html>",
+        "<section>\n<h2>Scenario</h2>\n<pre>{}</pre>\n</section>\n</div>",
         escape(&scenario.to_string())
     );
-    html
+    if early.is_some() {
+        let all = events::list(report);
+        let _ =
+            writeln!(html, "<details>\n<summary>With all that followed</summary>\n{all}</details>");
+    }
+    html + "</body>\n</html>\n"
+}
+
+/// The report as far as the first broken rule, where the run went on for long after it.
+fn up_to_the_violation(report: &Report) -> Option<Report> {
+    let took = report.violations.first()?.at + AFTERWARDS;
+    if report.took <= took {
+        return None;
+    }
+    let mut early = Report { took, ..report.clone() };
+    early.steps.retain(|step| step.began < took);
+    if let Some(step) = early.steps.last_mut() {
+        step.timeline.retain(|moment| moment.at <= took);
+        (step.took, step.failed) = (step.took.min(took - step.began), None);
+    }
+    Some(early)
 }
 
 /// The end of the run, where a failure is, and all of it.
-fn pictures(report: &Report, chronicle: &Chronicle) -> String {
+fn pictures(report: &Report, early: Option<&Report>, chronicle: &Chronicle) -> String {
     let all = picture::draw(report, chronicle, Duration::ZERO);
+    if let Some(early) = early {
+        let first =
+            picture::draw(early, &chronicle.until(early.took), early.took.saturating_sub(THE_END));
+        let whole = took(report.took);
+        return format!(
+            "<h2>Until the rule was broken</h2>\n{first}<details>\n<summary>All {whole}</summary>\n{all}</details>\n"
+        );
+    }
     // Little more than the end needs no picture of its own.
     if report.took < THE_END.mul_f64(1.25) {
         return all;
@@ -104,6 +136,7 @@ td:first-child { text-align: right; color: #889; white-space: nowrap; }
 th { text-align: left; padding-top: .6em; }
 tr.fault td:last-child { color: #b45309; }
 tr.user td:last-child { color: #1d4ed8; font-weight: 600; }
+tr.operator td:last-child { color: #6d28d9; font-weight: 600; }
 tr.status td:last-child { color: #667; }
 tr.violation td:last-child { color: #c0262d; font-weight: 700; }
 /* What does not fit is seen from its end, where the failure is. */
@@ -203,6 +236,13 @@ mod tests {
         let long = Report { took: Duration::from_secs(400), ..report() };
         let html = page(&long, &scenario, &chronicle());
         assert!(html.contains("<h2>The last 120.00 s</h2>") && html.contains("All 400.00 s"));
+        let at = Duration::from_secs(2);
+        let violations =
+            vec![chaos::Violation { invariant: "a rule", at, evidence: String::new() }];
+        let html = page(&Report { violations, ..long }, &scenario, &chronicle());
+        let (open, folded) = html.split_once("<details>").expect("what followed is folded");
+        assert!(open.contains("demo-0: leader") && !open.contains("demo-0: runs, does not answer"));
+        assert!(folded.contains("demo-0: runs, does not answer"));
         for word in ["<script", "src=", "href=", "url("] {
             assert!(!html.contains(word), "{word}");
         }
