@@ -12,10 +12,13 @@ jobs:
       - uses: actions/checkout@v4
       - uses: Swatinem/rust-cache@v2
       - run: cargo build --profile campaign --workspace --bin scenarios
+        env: {BUILD_COMMIT: "${{ github.sha }}"}
       - run: >
           target/campaign/scenarios fuzz --seed $(( $(date +%s) / 86400 * 20000 )) --seeds 20000
           --for 4h --jobs 4 --keep-going --html --out found --junit report.xml
-      - run: target/campaign/scenarios run --all
+      - if: ${{ !cancelled() }}
+        uses: ./.github/actions/scenarios
+        with: {program: target/campaign/scenarios, for: 1m}
       - if: always()
         uses: actions/upload-artifact@v4
         with:

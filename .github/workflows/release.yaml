@@ -17,6 +17,7 @@ jobs:
       id-token: write # signatures
       attestations: write # provenance
     env:
+      BUILD_COMMIT: ${{ github.sha }}
       GH_TOKEN: ${{ github.token }}
       IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY || format('ghcr.io/{0}/etcd-operator', github.repository_owner) }}
       SYFT_CHECK_FOR_APP_UPDATE: "false"

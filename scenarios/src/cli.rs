@@ -7,9 +7,9 @@
 mod life;
 mod search;
 
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::LazyLock};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, ColorChoice, Parser, Subcommand};
 
 pub use self::{
     life::{Compare, Soak},
@@ -19,17 +19,28 @@ pub use crate::run::WorldKind;
 use crate::{
     kubernetes::KubeOptions,
     planted::Plant,
-    scenario::{EtcdVersion, version},
+    scenario::{EtcdVersion, Span, version},
 };
 
 /// Takes scenario files through a world and says whether the operator did right.
 #[derive(Debug, Parser)]
-#[command(name = "scenarios", version, after_help = EXIT_CODES)]
+#[command(name = "scenarios", version = BUILD.as_str(), after_help = EXIT_CODES)]
 pub struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
+    /// Whether reports have colours; `auto` heeds the terminal, NO_COLOR and FORCE_COLOR.
+    #[arg(long, global = true, default_value = "auto", value_name = "WHEN")]
+    pub color: ColorChoice,
 }
+
+/// The version, and the commit where whoever built this has named it: a seed is worth something with its build only.
+/// To ask git would build the program anew after each commit.
+pub static BUILD: LazyLock<String> = LazyLock::new(|| {
+    let commit =
+        option_env!("BUILD_COMMIT").filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
+    format!("{}{}", env!("CARGO_PKG_VERSION"), commit.unwrap_or_default())
+});
 
 const EXIT_CODES: &str = "\
 Exit codes:
@@ -76,6 +87,16 @@ pub enum Command {
     Compare(Compare),
     /// Shows every sentence that a scenario file may contain.
     Language,
+    /// Prints what a shell needs to complete commands and options: source <(scenarios completion bash)
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Writes a manual page for each command.
+    Man {
+        /// Where to, such as ~/.local/share/man/man1.
+        folder: PathBuf,
+    },
 }
 
 /// `list`.
@@ -115,6 +136,15 @@ pub struct Run {
     /// The share of the runs to make, such as 3/8; the shares together are all of them.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
+    /// Runs at the same time, in the world `sim`; they are told in their order all the same.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
+    pub jobs: u32,
+    /// Time on the wall after which a run in the world `sim` is a crash, and the next one begins.
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Span>,
+    /// Tell only what failed or has tested nothing, and the verdict.
+    #[arg(long, short, conflicts_with = "json")]
+    pub quiet: bool,
     /// Run this version of etcd instead of the one in the file.
     #[arg(long, value_name = "VERSION", value_parser = version)]
     pub etcd_version: Option<EtcdVersion>,

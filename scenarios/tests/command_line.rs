@@ -125,3 +125,18 @@ fn sentences_and_flags_of_earlier_releases_are_still_there() {
         assert!(is_there, "{line}");
     }
 }
+
+#[test]
+fn shells_and_man_know_the_options() {
+    assert!(stdout(&scenarios(&["completion", "bash"])).contains("--keep-going"));
+    let folder = tempfile::tempdir().expect("a folder");
+    assert!(scenarios(&["man", &folder.path().to_string_lossy()]).status.success());
+    let page = std::fs::read_to_string(folder.path().join("scenarios-run.1")).expect("a page");
+    assert!(page.contains("timeout"), "{page}");
+}
+
+#[test]
+fn colours_are_as_the_command_line_says() {
+    let has_them = |when| stdout(&scenarios(&["list", "walk-*", "--color", when])).contains('\x1b');
+    assert!(has_them("always") && !has_them("never"));
+}

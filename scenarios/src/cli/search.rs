@@ -119,7 +119,10 @@ pub struct Ci {
     /// The first seed of the new stories: a number that differs from commit to commit.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Processes that run new stories at the same time.
+    /// Time on the wall after which one of the scenarios is held to hang.
+    #[arg(long, default_value = "10m", value_name = "DURATION")]
+    pub timeout: Span,
+    /// Scenarios, and then new stories, that run at the same time.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub jobs: u32,
     /// Folder for the summary, the reports, and what fails.

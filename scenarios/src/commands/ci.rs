@@ -49,6 +49,7 @@ fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
         vec!["run".to_owned(), "--strict".to_owned(), "--shard".to_owned(), shard.clone()];
     run.extend(["--junit".to_owned(), file("scenarios.xml")]);
     run.extend(["--html".to_owned(), file("scenarios.html")]);
+    run.extend([format!("--jobs={}", options.jobs), format!("--timeout={}", options.timeout)]);
     match &options.scenarios[..] {
         [] => run.push("--all".to_owned()),
         named => run.extend(named.iter().cloned()),

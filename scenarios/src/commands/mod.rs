@@ -7,7 +7,9 @@ mod ci;
 mod compare;
 mod determinism;
 mod fuzz;
+mod jobs;
 mod list;
+mod manual;
 mod outputs;
 mod planted;
 mod recording;
@@ -16,6 +18,7 @@ mod run;
 mod shrink;
 mod soak;
 mod sweep;
+mod timeout;
 
 use std::{fs, io, io::Write, path::Path, process::ExitCode};
 
@@ -23,6 +26,7 @@ use crate::{
     cli::{Cli, Command},
     report::{EXIT_BAD_INPUT, Verdict},
     scenario::sentence::{Place, sentences, wording},
+    show::paint::Paint,
     stop_signal::StopSignal,
 };
 
@@ -75,6 +79,7 @@ fn readable() -> fs::Permissions {
 /// Does what the command line says.
 #[must_use]
 pub fn execute(cli: Cli) -> ExitCode {
+    Paint::choose(cli.color);
     let result = match cli.command {
         Command::List(options) => list::list(&options).map(|()| Verdict::Pass),
         Command::Run(options) => run::run(&options),
@@ -87,6 +92,8 @@ pub fn execute(cli: Cli) -> ExitCode {
         Command::Planted(options) => planted::run(&options),
         Command::Soak(options) => soak::soak(&options),
         Command::Compare(options) => compare::compare(&options),
+        Command::Completion { shell } => Ok(manual::completion(shell)),
+        Command::Man { folder } => manual::pages(&folder),
         Command::Language => {
             language();
             Ok(Verdict::Pass)

@@ -10,9 +10,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use simulator::determinism::wall_time;
 
 use super::{
-    CommandFailed,
+    CommandFailed, jobs,
     outputs::{Outputs, write},
     recording::Recording,
+    timeout,
 };
 use crate::{
     cli::Run,
@@ -23,7 +24,7 @@ use crate::{
     reproduce,
     run::{Event, Ran, Request, WorldKind},
     scenario::Scenario,
-    show::{Show, corpus, human::Human, json},
+    show::{Show, Unseen, corpus, human::Human, json},
     worlds::{self, Entered, Ground},
 };
 
@@ -56,15 +57,24 @@ pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
     };
     let mut show: Box<dyn Show> = if options.json {
         Box::new(json::Quiet::default())
+    } else if options.quiet {
+        Box::new(Human::quiet())
     } else {
         Box::new(Human::new(runs.len() > 1))
     };
     let mut reports = Vec::new();
-    for planned in &runs {
-        let ran = one(options, &ground, planned, &mut *show)?;
+    let mut keep = |ran: Played| {
         reports.push(ran.report);
         let page = |report: &Report| ran.recording.page(report, &ran.scenario);
-        outputs.add(&reports, &ran.trace, page)?;
+        outputs.add(&reports, &ran.trace, page)
+    };
+    if options.jobs > 1 && runs.len() > 1 {
+        let work = |it: &Planned<'_>| one(options, &Ground::Sim, it, &mut Unseen);
+        jobs::in_order(&runs, options.jobs, work, |ran| {
+            keep(ran.inspect(|ran| show.end(&ran.report))?)
+        })?;
+    } else {
+        runs.iter().try_for_each(|planned| keep(one(options, &ground, planned, &mut *show)?))?;
     }
     show.conclude(&reports);
     if let (Some(path), Some(as_of)) = (&options.page, &options.as_of) {
@@ -139,6 +149,8 @@ fn check(options: &Run) -> Result<(), CommandFailed> {
         "--etcd is the program that `--world process` runs; for other worlds say --etcd-version"
     } else if options.etcd_version.is_some() && process {
         "--etcd-version is for other worlds; `--world process` runs the etcd that --etcd names"
+    } else if (process || kube) && (options.jobs > 1 || options.timeout.is_some()) {
+        "--jobs and --timeout are for `--world sim`: elsewhere a run takes the time that its file gives it"
     } else if options.page.is_some() && options.seeds > 1 {
         "--page is about one seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
@@ -185,7 +197,10 @@ fn one(
     let mut recording = Recording::default();
     let began = wall_time();
     let mut tell = |event: Event| show.event(&recording.add(event));
-    let ran = catch_unwind(AssertUnwindSafe(|| ground.run(&request, &mut tell)));
+    let ran = catch_unwind(AssertUnwindSafe(|| match options.timeout {
+        Some(limit) => timeout::within(limit, request, &mut tell),
+        None => ground.run(&request, &mut tell),
+    }));
     let wall = wall_time() - began;
     let mut ran = match ran {
         Ok(ran) => ran.map_err(|failed| CommandFailed::Cannot(failed.to_string()))?,

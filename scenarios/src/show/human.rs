@@ -16,13 +16,21 @@ pub struct Human {
     progress: Progress,
     /// One line per run: for many seeds.
     brief: bool,
+    /// Not even that.
+    quiet: bool,
 }
 
 impl Human {
     /// Text on standard output; `brief` shows one line per run that passes.
     #[must_use]
     pub fn new(brief: bool) -> Self {
-        Self { paint: Paint::of_stdout(), progress: Progress::on_stderr(), brief }
+        Self { paint: Paint::of_stdout(), progress: Progress::on_stderr(), brief, quiet: false }
+    }
+
+    /// Only what failed or has tested nothing, and the verdict.
+    #[must_use]
+    pub fn quiet() -> Self {
+        Self { quiet: true, ..Self::new(true) }
     }
 
     fn say(&mut self, line: &str) {
@@ -68,6 +76,9 @@ impl Show for Human {
     }
 
     fn end(&mut self, report: &Report) {
+        if self.quiet && report.untested.is_empty() {
+            return;
+        }
         if self.brief && report.verdict == Verdict::Pass {
             self.say(&format!("seed {:<6}  {}", report.subject.seed, self.verdict(report)));
             self.untested(report);
@@ -114,6 +125,9 @@ impl Show for Human {
             let Subject { scenario, seed, reproduce, .. } = &report.subject;
             let why = report.reason.as_deref().unwrap_or_default();
             self.say(&format!("{scenario}, seed {seed}: {}: {why}", report.verdict));
+            if self.quiet {
+                report.explanation().iter().for_each(|line| self.say(&format!("  {line}")));
+            }
             self.say(&format!("  reproduce: {reproduce}"));
         }
         let verdict = match count {

@@ -38,6 +38,17 @@ pub trait Show: Send {
     fn conclude(&mut self, _: &[Report]) {}
 }
 
+/// Shows nothing, of a run that goes on beside others.
+pub(crate) struct Unseen;
+
+impl Show for Unseen {
+    fn begin(&mut self, _: &Subject, _: &Scenario) {}
+
+    fn event(&mut self, _: &Event) {}
+
+    fn end(&mut self, _: &Report) {}
+}
+
 /// Seconds with two digits: `12.34 s`.
 pub(crate) fn seconds(time: Duration) -> String {
     format!("{:.2} s", time.as_secs_f64())

@@ -1,9 +1,14 @@
 //! Colours, where a terminal shows them.
 //!
 //! Owns: the few styles in use, and when they are off.
-//! Always holds: without a terminal that shows them, or with `NO_COLOR` set, text comes out as it went in.
+//! Always holds: unless colours are asked for, without a terminal that shows them text comes out as it went in.
 
-use std::io::IsTerminal;
+use std::{io::IsTerminal, sync::OnceLock};
+
+use clap::ColorChoice;
+
+/// What the command line says, which counts more than the environment.
+static CHOICE: OnceLock<ColorChoice> = OnceLock::new();
 
 #[derive(Clone, Copy, Debug)]
 pub struct Paint {
@@ -11,6 +16,11 @@ pub struct Paint {
 }
 
 impl Paint {
+    /// Decides for the whole process, once.
+    pub fn choose(choice: ColorChoice) {
+        CHOICE.get_or_init(|| choice);
+    }
+
     /// Colours if standard output is a terminal that has them, or somebody asks for them all the
     /// same, as logs of CI do, and nobody asked for none.
     #[must_use]
@@ -19,7 +29,12 @@ impl Paint {
         let is_set = |name| !["", "0"].contains(&variable(name).as_str());
         let shows = std::io::stdout().is_terminal() && variable("TERM") != "dumb";
         let asked = is_set("FORCE_COLOR") || is_set("CLICOLOR_FORCE");
-        Self { on: (shows || asked) && variable("NO_COLOR").is_empty() }
+        let on = match CHOICE.get() {
+            Some(ColorChoice::Always) => true,
+            Some(ColorChoice::Never) => false,
+            _ => (shows || asked) && variable("NO_COLOR").is_empty(),
+        };
+        Self { on }
     }
 
     #[must_use]

@@ -1,0 +1,36 @@
+//! Several runs at the same time.
+//!
+//! Owns: the threads, and the order of what comes of them.
+//! Always holds: outcomes are heard in the order of their tasks, so that no report depends on how many jobs there were.
+
+use std::{collections::BTreeMap, sync::mpsc, thread};
+
+use parking_lot::Mutex;
+
+/// Does every task. After the first error of `hear`, those that have begun are the last.
+pub(super) fn in_order<T: Sync, R: Send, E>(
+    tasks: &[T],
+    jobs: u32,
+    work: impl Fn(&T) -> R + Sync,
+    mut hear: impl FnMut(R) -> Result<(), E>,
+) -> Result<(), E> {
+    let left = Mutex::new(tasks.iter().enumerate());
+    let (take, work) = (|| left.lock().next(), &work);
+    thread::scope(|scope| {
+        let (told, heard) = mpsc::channel();
+        for told in vec![told; jobs as usize] {
+            scope.spawn(move || {
+                std::iter::from_fn(take).all(|(index, task)| told.send((index, work(task))).is_ok())
+            });
+        }
+        let (mut early, mut next) = (BTreeMap::new(), 0);
+        for (index, outcome) in heard {
+            early.insert(index, outcome);
+            while let Some(outcome) = early.remove(&next) {
+                hear(outcome)?;
+                next += 1;
+            }
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,30 @@
+//! `scenarios completion` and `scenarios man`.
+//!
+//! Always holds: both are made from the definition of the command line, as `--help` is.
+
+use std::{fs, path::Path};
+
+use clap::CommandFactory;
+use clap_complete::Shell;
+
+use super::CommandFailed;
+use crate::{cli::Cli, report::Verdict};
+
+pub(super) fn completion(shell: Shell) -> Verdict {
+    // The library panics at a closed pipe, in words that `main` does not know.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "scenarios", &mut script);
+    print!("{}", String::from_utf8_lossy(&script));
+    Verdict::Pass
+}
+
+pub(super) fn pages(folder: &Path) -> Result<Verdict, CommandFailed> {
+    let written =
+        fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
+    written.map(|()| Verdict::Pass).map_err(|error| {
+        CommandFailed::BadInput(format!(
+            "error: failed to write into {}: {error}",
+            folder.display()
+        ))
+    })
+}
