@@ -8,13 +8,13 @@ mod untested;
 use std::{fmt, time::Duration};
 
 use chaos::{Violation, history::Summary};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 pub use self::untested::{Untested, WhyUntested};
 use crate::{scenario::run_as::fixed, world::Calls};
 
 /// How a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
     /// All that was expected came true.

@@ -14,7 +14,7 @@ pub mod went_on;
 
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::Violation;
 
@@ -62,7 +62,7 @@ pub struct History {
 }
 
 /// A history in numbers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// Acknowledged writes.
     pub acknowledged: u64,
@@ -74,6 +74,20 @@ pub struct Summary {
     pub failed_reads: u64,
     /// Longest time without an acknowledged write, between the first one and the end of traffic.
     pub longest_stall_ms: u64,
+}
+
+impl Summary {
+    /// The numbers of two histories together.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            acknowledged: self.acknowledged + other.acknowledged,
+            unknown: self.unknown + other.unknown,
+            reads: self.reads + other.reads,
+            failed_reads: self.failed_reads + other.failed_reads,
+            longest_stall_ms: self.longest_stall_ms.max(other.longest_stall_ms),
+        }
+    }
 }
 
 impl History {

@@ -1,11 +1,12 @@
 //! Options of long lives.
 
-use std::path::PathBuf;
+use std::{net::SocketAddr, path::PathBuf};
 
 use clap::Args;
 
 use crate::{
     kubernetes::KubeOptions,
+    planted::Plant,
     run::WorldKind,
     scenario::{EtcdVersion, Span, version},
 };
@@ -65,6 +66,16 @@ pub struct Soak {
     /// Folder for a line per report, and for the episode that fails.
     #[arg(long, value_name = "FOLDER")]
     pub out: Option<PathBuf>,
+    /// Go on with the soak in --out, if there is one: a new cluster lives the time that is left, with
+    /// the next seed. One that has failed, or has had its time, only tells its verdict.
+    #[arg(long, requires = "out")]
+    pub resume: bool,
+    /// Serve /metrics for Prometheus here, such as 127.0.0.1:9090.
+    #[arg(long, value_name = "ADDRESS")]
+    pub metrics: Option<SocketAddr>,
+    /// Run an operator with this bug; `scenarios planted` has their names.
+    #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
+    pub planted: Option<&'static Plant>,
     /// Fail when this process has had more MiB of memory at a report.
     #[arg(long, value_name = "MIB")]
     pub most_memory: Option<u64>,

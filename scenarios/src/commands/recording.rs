@@ -14,7 +14,7 @@ use crate::{
     show::page::{chronicle::Chronicle, page},
 };
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Recording {
     steps: Vec<StepReport>,
     step_began: Duration,

@@ -382,7 +382,7 @@ impl Run<'_> {
         let unheard = self.unheard(&history);
         self.settled_history.extend(unheard);
         self.told = history.highest_revision();
-        self.summary = add(self.summary, history.summary(self.user.elapsed()));
+        self.summary = self.summary.and(history.summary(self.user.elapsed()));
     }
 
     /// A copy, so that clients can go on while it is judged.
@@ -440,15 +440,5 @@ impl Run<'_> {
             untested,
             took: self.user.elapsed(),
         }
-    }
-}
-
-fn add(one: Summary, other: Summary) -> Summary {
-    Summary {
-        acknowledged: one.acknowledged + other.acknowledged,
-        unknown: one.unknown + other.unknown,
-        reads: one.reads + other.reads,
-        failed_reads: one.failed_reads + other.failed_reads,
-        longest_stall_ms: one.longest_stall_ms.max(other.longest_stall_ms),
     }
 }

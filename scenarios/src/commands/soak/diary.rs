@@ -2,20 +2,20 @@
 //!
 //! Owns: the reports, and the limits that they are held to.
 //! Always holds: each report says how much memory this process has, so that what grows is seen; a
-//! life that ends early says why, in which episode, and how to live it again.
+//! life that ends early says why, in which episode, and how to live it again. What is found is on disk at once.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use simulator::determinism::wall_time;
 
-use super::{episode::Current, journal::Journal};
+use super::{episode::Current, journal::Journal, metrics::Metrics, reached::Reached};
 use crate::{
     cli,
     commands::CommandFailed,
     memory::memory_kib,
     report::{Subject, Verdict},
-    run::{Event, Ran, SoakProgress, WorldKind},
+    run::{About, Event, Mark, Ran, SoakProgress, WorldKind},
     scenario::Scenario,
     show::{progress::Progress, seconds},
     stop_signal,
@@ -27,11 +27,14 @@ pub(super) struct Diary<'a> {
     journal: Option<Journal>,
     next: Duration,
     began: Duration,
+    beginning: &'a Scenario,
+    /// What earlier processes have lived of it.
+    before: Reached,
+    reached: Reached,
+    metrics: Metrics,
     last: Option<SoakProgress>,
     /// Size of the largest file of a database since the last report, in bytes.
     database: i64,
-    /// What went over a limit first.
-    over: Option<String>,
     episode: Current,
     progress: Progress,
 }
@@ -41,6 +44,9 @@ impl<'a> Diary<'a> {
         options: &'a cli::Soak,
         subject: Subject,
         journal: Option<Journal>,
+        beginning: &'a Scenario,
+        before: Reached,
+        metrics: Metrics,
     ) -> Self {
         let mut diary = Self {
             options,
@@ -50,14 +56,21 @@ impl<'a> Diary<'a> {
             began: wall_time(),
             last: None,
             database: 0,
-            over: None,
+            beginning,
+            reached: before.clone(),
+            before,
+            metrics,
             episode: Current::default(),
             progress: Progress::on_stderr(),
         };
         #[expect(clippy::disallowed_methods, reason = "days on the wall, for people")]
         let now = jiff::Timestamp::now();
         let Subject { world, seed, etcd_version, reproduce, .. } = &diary.subject;
-        let text = format!("seed {seed}, etcd {etcd_version}, world {world}, begun {now:.0}");
+        let mut text = format!("seed {seed}, etcd {etcd_version}, world {world}, begun {now:.0}");
+        let lived = diary.before.world;
+        if !lived.is_zero() {
+            text = format!("{text}, resumed after {}", span(lived));
+        }
         let line = json!({
             "what": "begin",
             "at": now.to_string(),
@@ -65,8 +78,11 @@ impl<'a> Diary<'a> {
             "etcd_version": etcd_version,
             "world": world,
             "version": env!("CARGO_PKG_VERSION"),
+            "build": *cli::BUILD,
+            "resumed_after_s": lived.as_secs(),
             "command": reproduce,
         });
+        diary.note_reached();
         diary.say(&line, &text);
         diary
     }
@@ -76,12 +92,16 @@ impl<'a> Diary<'a> {
         match event {
             Event::Turned(reached) => {
                 self.database = self.database.max(reached.database);
+                let sum = self.before.and(&reached, wall_time() - self.began);
+                self.reached = Reached { failed: self.reached.failed.take(), ..sum };
+                self.last = Some(reached.clone());
+                self.note_reached();
                 if reached.at >= self.next {
                     self.next = reached.at + self.options.report_every.duration();
                     self.report(&reached, "report");
                 }
-                self.last = Some(reached);
             }
+            Event::Marked(mark) if mark.about == About::Violation => self.found(&mark),
             Event::Waiting { at, missing } => {
                 self.progress.show(&format!("{}  {missing}", seconds(at)));
             }
@@ -98,8 +118,40 @@ impl<'a> Diary<'a> {
             self.last_report();
             let line = json!({"what": "stopped", "by": signal.to_string()});
             self.say(&line, &format!("STOPPED  by {signal}"));
-            std::process::exit(signal.exit_code().into());
+            let found = self.reached.failed.as_ref().map(|(verdict, _)| verdict.exit_code());
+            std::process::exit(found.unwrap_or(signal.exit_code()).into());
         }
+    }
+
+    fn note_reached(&self) {
+        self.metrics.set(&self.reached, self.last.as_ref().map_or(0, |last| last.database));
+        if let Some(journal) = &self.journal {
+            journal.reach(&self.reached);
+        }
+    }
+
+    /// Notes a failure, if it is worse than any before.
+    fn fail(&mut self, verdict: Verdict, why: &str) {
+        if self.reached.failed.as_ref().is_none_or(|(known, _)| known.worse(verdict) != *known) {
+            self.reached.failed = Some((verdict, why.to_owned()));
+            self.note_reached();
+        }
+    }
+
+    /// The episode goes on after a rule was broken, and somebody may end this process before it is over.
+    fn found(&mut self, violation: &Mark) {
+        if matches!(self.reached.failed, Some((Verdict::Safety, _))) {
+            return;
+        }
+        let why = &violation.what;
+        let mut so_far = Ran::crashed(why.clone(), violation.at);
+        so_far.outcome.verdict = Verdict::Safety;
+        if let Err(error) = self.keep_the_episode(so_far) {
+            eprintln!("{error}");
+        }
+        self.fail(Verdict::Safety, why);
+        let line = json!({"what": "violation", "reason": why, "episode": self.episode.lines()});
+        self.say(&line, &format!("VIOLATION  {why}"));
     }
 
     /// One line, for whoever reads it: people, machines, and the folder.
@@ -122,15 +174,16 @@ impl<'a> Diary<'a> {
     }
 
     fn report(&mut self, reached: &SoakProgress, what: &str) {
-        let (wall, memory) = (wall_time() - self.began, memory_kib("self", "VmRSS:"));
+        let (wall, memory) = (self.reached.wall, memory_kib("self", "VmRSS:"));
         let database = std::mem::take(&mut self.database).max(reached.database);
+        let reached = self.reached.clone();
         let clients = &reached.clients;
         // Clients pause between two writes by themselves.
         let pause = self.options.per.duration() / self.options.puts;
         let stall = Duration::from_millis(clients.longest_stall_ms).saturating_sub(pause);
         let mut line = json!({
             "what": what,
-            "world_s": reached.at.as_secs(),
+            "world_s": reached.world.as_secs(),
             "wall_s": wall.as_secs_f64(),
             "episodes": reached.episodes,
             "faults": reached.faults,
@@ -146,7 +199,7 @@ impl<'a> Diary<'a> {
             "{:>8} in the world, {:>8.0} s on the wall: {} episodes, {} faults, {} backups proven, \
              {} writes acknowledged, {} unknown, {} reads, longest stall {:.1} s, \
              largest database {:.1} MiB, memory {mib}",
-            span(reached.at),
+            span(reached.world),
             wall.as_secs_f64(),
             reached.episodes,
             reached.faults,
@@ -160,7 +213,7 @@ impl<'a> Diary<'a> {
         if let Some(over) = self.over_a_limit(memory, stall) {
             line["over"] = over.clone().into();
             text = format!("{text}\n  over the limit: {over}");
-            self.over.get_or_insert(over);
+            self.fail(Verdict::Liveness, &over);
         }
         self.say(&line, &text);
     }
@@ -178,17 +231,13 @@ impl<'a> Diary<'a> {
             })
     }
 
-    pub(super) fn close(
-        mut self,
-        beginning: &Scenario,
-        ran: Ran,
-    ) -> Result<Verdict, CommandFailed> {
+    pub(super) fn close(mut self, ran: Ran) -> Result<Verdict, CommandFailed> {
         self.last_report();
         let outcome = &ran.outcome;
         let (took, mut verdict, mut reason) =
-            (outcome.took, outcome.verdict, outcome.reason.clone());
-        if let (Verdict::Pass, Some(over)) = (verdict, self.over.take()) {
-            (verdict, reason) = (Verdict::Liveness, Some(over));
+            (self.before.world + outcome.took, outcome.verdict, outcome.reason.clone());
+        if let (Verdict::Pass, Some((failed, why))) = (verdict, self.reached.failed.clone()) {
+            (verdict, reason) = (failed, Some(why));
         }
         let line = json!({
             "what": "verdict",
@@ -205,7 +254,11 @@ impl<'a> Diary<'a> {
             text.extend(outcome.violations.first().map(|it| format!("rule: {}", it.rule())));
             text.extend(outcome.said.iter().cloned());
             text.extend(self.episode.lines());
-            text.extend(self.keep_the_episode(beginning, ran)?);
+            text.extend(self.keep_the_episode(ran)?);
+        }
+        // A real cluster calls a signal a crash, and nothing was found by that.
+        if let Some(why) = reason.filter(|why| !why.contains("the run was interrupted")) {
+            self.fail(verdict, &why);
         }
         let verdict_in_capitals = verdict.to_string().to_uppercase();
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
@@ -219,15 +272,11 @@ impl<'a> Diary<'a> {
     }
 
     /// Writes the episode that failed, and says where.
-    fn keep_the_episode(
-        &mut self,
-        beginning: &Scenario,
-        ran: Ran,
-    ) -> Result<Vec<String>, CommandFailed> {
+    fn keep_the_episode(&self, ran: Ran) -> Result<Vec<String>, CommandFailed> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
-        let episode = std::mem::take(&mut self.episode);
+        let episode = self.episode.clone();
         let wall = wall_time() - self.began;
-        let (scenario, page) = episode.written(beginning, self.subject.clone(), ran, wall);
+        let (scenario, page) = episode.written(self.beginning, self.subject.clone(), ran, wall);
         let name = format!("soak-{}", self.subject.seed);
         let file = journal.keep(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.keep(&format!("{name}.html"), &page)?;
@@ -239,7 +288,7 @@ impl<'a> Diary<'a> {
     }
 }
 
-fn span(time: Duration) -> String {
+pub(super) fn span(time: Duration) -> String {
     let minutes = time.as_secs() / 60;
     match minutes {
         0..=119 => format!("{minutes} min"),

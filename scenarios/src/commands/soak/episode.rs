@@ -12,7 +12,7 @@ use crate::{
     scenario::{Expectation, Instruction, RunAs, Scenario, Span, Step, actions::cluster::CREATE},
 };
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Current {
     episode: Option<Episode>,
     recording: Recording,
@@ -52,7 +52,7 @@ impl Current {
         let report = self.recording.report(subject, ran, wall);
         let scenario = match self.episode {
             None => {
-                let run_as = RunAs { seed: Some(seed), ..RunAs::default() };
+                let run_as = RunAs { seed: Some(seed), ..beginning.run_as.clone() };
                 Scenario { run_as, ..beginning.clone() }
             }
             Some(episode) => alone(beginning, &episode, seed, &report),
@@ -74,7 +74,7 @@ fn alone(beginning: &Scenario, episode: &Episode, seed: u64, report: &Report) ->
             format!("Episode {} of `scenarios soak`, seed {seed}.", episode.number),
             format!("{}: {}", report.verdict, reason.replace('\n', " ").trim()),
         ],
-        run_as: RunAs { seed: Some(seed), ..RunAs::default() },
+        run_as: RunAs { seed: Some(seed), ..beginning.run_as.clone() },
         cluster: episode.cluster.clone(),
         steps: vec![Step { title: "create".to_owned(), instructions }, episode.step.clone()],
         ..beginning.clone()

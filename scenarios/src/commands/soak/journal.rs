@@ -14,6 +14,7 @@ use std::{
 
 use serde_json::Value;
 
+use super::reached::Reached;
 use crate::commands::{CommandFailed, save};
 
 pub(super) struct Journal {
@@ -24,11 +25,20 @@ pub(super) struct Journal {
 /// The lines of all lives in a folder.
 pub(in crate::commands) const LINES: &str = "soak.jsonl";
 
+/// How far the last soak in a folder has got.
+const REACHED: &str = "reached.json";
+
 impl Journal {
     pub(super) fn open(folder: &Path) -> Result<Self, CommandFailed> {
-        let opened = || {
+        let opened = || -> io::Result<File> {
             fs::create_dir_all(folder)?;
-            OpenOptions::new().append(true).create(true).open(folder.join(LINES))
+            let mut lines =
+                OpenOptions::new().append(true).create(true).open(folder.join(LINES))?;
+            // A line that was cut short must not take the next one with it.
+            if fs::read(folder.join(LINES))?.last().is_some_and(|last| *last != b'\n') {
+                writeln!(lines)?;
+            }
+            Ok(lines)
         };
         let lines = opened().map_err(|error| {
             let folder = folder.display();
@@ -45,8 +55,29 @@ impl Journal {
     }
 
     pub(super) fn write(&mut self, line: &Value) {
-        if let Err(error) = writeln!(self.lines, "{line}") {
+        if let Err(error) = self.lines.write_all(format!("{line}\n").as_bytes()) {
             eprintln!("failed to write into {}: {error}", self.folder.join(LINES).display());
+        }
+    }
+
+    /// How far the last soak here has got, if one has begun.
+    pub(super) fn reached(&self) -> Result<Option<Reached>, CommandFailed> {
+        let path = self.folder.join(REACHED);
+        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map_err(|error| {
+                CommandFailed::BadInput(format!(
+                    "error: failed to read {}: {error}; without --resume a soak begins anew",
+                    path.display()
+                ))
+            }),
+        }
+    }
+
+    /// Notes how far this one has got.
+    pub(super) fn reach(&self, reached: &Reached) {
+        if let Err(error) = self.keep(REACHED, &serde_json::json!(reached).to_string()) {
+            eprintln!("{error}");
         }
     }
 
@@ -85,5 +116,8 @@ mod tests {
         assert_eq!(journal.next_seed(), Some(8));
         journal.lines.write_all(b"{\"what\": \"beg").expect("written");
         assert_eq!(journal.next_seed(), Some(8), "a line that was cut short says nothing");
+        let mut journal = Journal::open(folder.path()).expect("opened");
+        journal.write(&json!({"what": "begin", "seed": 8}));
+        assert_eq!(journal.next_seed(), Some(9));
     }
 }

@@ -4,15 +4,19 @@
 //! Always holds: the same options and seed give the same life in the world `sim`.
 //!
 //! Reading order: this file, `diary` (what is told), `episode` (what is kept of the one it is in), `journal` (the
-//! folder).
+//! folder), `reached` (what is resumed), `metrics`.
 
 mod diary;
 mod episode;
 pub(super) mod journal;
+mod metrics;
+mod reached;
 
 use std::{sync::Arc, time::Duration};
 
-use self::{diary::Diary, journal::Journal};
+use serde_json::json;
+
+use self::{diary::Diary, journal::Journal, metrics::Metrics, reached::Reached};
 use super::{CommandFailed, fuzz::kinds};
 use crate::{
     cli,
@@ -51,30 +55,92 @@ pub(super) fn soak(options: &cli::Soak) -> Result<Verdict, CommandFailed> {
     };
     let journal = options.out.as_deref().map(Journal::open).transpose()?;
     let next = journal.as_ref().and_then(Journal::next_seed);
-    let seed = options.seed.or(next).unwrap_or(1);
+    let resumed =
+        journal.as_ref().filter(|_| options.resume).map(Journal::reached).transpose()?.flatten();
+    let seed = next.filter(|_| resumed.is_some()).or(options.seed).or(next).unwrap_or(1);
+    let before = resumed.unwrap_or_default();
+    let mut life = life(options, seed, kinds, upgrades);
+    life.lasting = life.lasting.saturating_sub(before.world);
+    if life.lasting.is_zero() || before.failed.is_some() {
+        return Ok(over_already(options, before));
+    }
+    let (subject, metrics) = (subject(options, seed, version, life.lasting), metrics(options)?);
     let request = Request {
         scenario: beginning(options, version),
         seed,
         keep_trace: false,
-        planted: None,
-        soak: Some(life(options, seed, kinds, upgrades)),
+        planted: options.planted,
+        soak: Some(life),
     };
     if options.world != WorldKind::Kube {
         // Without it a signal ends the life without its last report.
         let _ = stop_signal::listen();
     }
-    let mut diary = Diary::begin(options, subject(options, seed, version), journal);
+    let mut diary = Diary::begin(options, subject, journal, &request.scenario, before, metrics);
     let ran = ground
         .run(&request, &mut |event| diary.hear(event))
         .map_err(|failed| CommandFailed::Cannot(failed.to_string()))?;
-    diary.close(&request.scenario, ran)
+    diary.close(ran)
+}
+
+/// The verdict of a soak of which nothing is left to resume.
+fn over_already(options: &cli::Soak, reached: Reached) -> Verdict {
+    let (verdict, reason) = reached.failed.unzip();
+    let verdict = verdict.unwrap_or(Verdict::Pass);
+    if options.json {
+        let world_s = reached.world.as_secs();
+        let line =
+            json!({"what": "verdict", "verdict": verdict, "reason": reason, "world_s": world_s});
+        println!("{line}");
+    } else {
+        reason.iter().for_each(|reason| println!("why: {reason}"));
+        let (verdict, lived) = (verdict.to_string().to_uppercase(), diary::span(reached.world));
+        println!("{verdict}  this soak was over after {lived}; without --resume another begins");
+    }
+    verdict
+}
+
+fn metrics(options: &cli::Soak) -> Result<Metrics, CommandFailed> {
+    let metrics = Metrics::default();
+    if let Some(address) = options.metrics {
+        let address = metrics.serve(address).map_err(|error| {
+            CommandFailed::BadInput(format!(
+                "error: failed to listen on --metrics {address}: {error}"
+            ))
+        })?;
+        eprintln!("metrics: http://{address}/metrics");
+    }
+    Ok(metrics)
+}
+
+/// The arguments without those that say where a soak is resumed, and from what.
+fn of_one_life(mut typed: impl Iterator<Item = String>) -> Vec<String> {
+    let mut words = Vec::new();
+    while let Some(word) = typed.next() {
+        match word.split('=').next().unwrap_or_default() {
+            "--resume" => {}
+            "--seed" | "--days" | "--hours" | "--out" | "--metrics" => {
+                if !word.contains('=') {
+                    typed.next();
+                }
+            }
+            _ => words.push(word),
+        }
+    }
+    words
 }
 
 /// The command as it was typed, with the seed that it has come to have.
-fn subject(options: &cli::Soak, seed: u64, version: EtcdVersion) -> Subject {
+fn subject(options: &cli::Soak, seed: u64, version: EtcdVersion, lasting: Duration) -> Subject {
     let mut words = vec!["scenarios".to_owned()];
-    words.extend(std::env::args().skip(1));
-    if options.seed.is_none() {
+    let typed = std::env::args().skip(1);
+    if options.resume {
+        words.extend(of_one_life(typed));
+        words.extend(["--hours".to_owned(), (lasting.as_secs_f64() / 3600.0).to_string()]);
+    } else {
+        words.extend(typed);
+    }
+    if options.seed.is_none() || options.resume {
         words.extend(["--seed".to_owned(), seed.to_string()]);
     }
     Subject {
@@ -126,7 +192,7 @@ fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
     instructions.extend(schedule);
     Scenario {
         story: vec!["A cluster that lives long.".to_owned()],
-        run_as: RunAs::default(),
+        run_as: RunAs { planted: options.planted.map(|it| it.name.to_owned()), ..RunAs::default() },
         cluster: Cluster {
             name: "demo".to_owned(),
             size: 3,
@@ -146,6 +212,12 @@ fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
 fn check(options: &cli::Soak) -> Result<(), CommandFailed> {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
         "--etcd is the program that `--world process` runs; for other worlds say --etcd-version"
+    } else if options.planted.is_some() && options.world != WorldKind::Sim {
+        "bugs are planted in `--world sim` only"
+    } else if options.metrics.is_some() && options.world == WorldKind::Process {
+        "nobody reaches --metrics in the network of `--world process`: read soak.jsonl in --out"
+    } else if !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)) {
+        "--days and --hours together are from 0 to 3650 days"
     } else if options.days == 0.0 && options.hours == 0.0 {
         "say how long: --days or --hours, on the world's clock"
     } else if let Some(Err(why)) = options.backups.map(schedule) {

@@ -1,0 +1,115 @@
+//! What Prometheus can ask a soak while it runs.
+//!
+//! Owns: the names of the metrics, and a small server.
+//! Always holds: the server has a thread of its own, so that nobody who asks changes what a seed gives.
+
+use std::{convert::Infallible, fmt, io, net::SocketAddr, sync::Arc, thread, time::Duration};
+
+use futures::StreamExt;
+use hyper::{
+    Response, StatusCode,
+    header::{CONTENT_TYPE, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use prometheus_client::{
+    encoding::text::encode,
+    metrics::{counter::ConstCounter, gauge::ConstGauge},
+    registry::Registry,
+};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    runtime,
+    time::{sleep, timeout},
+};
+
+use super::reached::Reached;
+use crate::memory::memory_kib;
+
+/// Connections at the same time; more of them wait.
+const CONNECTIONS: usize = 16;
+
+/// A connection serves one request, within this time.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// What is told to whoever asks.
+#[derive(Clone, Default)]
+pub(super) struct Metrics(Arc<Mutex<(Reached, i64)>>);
+
+impl Metrics {
+    /// From now on this is told, with the size of the largest database.
+    pub(super) fn set(&self, reached: &Reached, database: i64) {
+        *self.0.lock() = (reached.clone(), database);
+    }
+
+    /// Serves until the program ends, and says where.
+    pub(super) fn serve(&self, address: SocketAddr) -> io::Result<SocketAddr> {
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let listener = runtime.block_on(TcpListener::bind(address))?;
+        let (address, metrics) = (listener.local_addr()?, self.clone());
+        thread::spawn(move || {
+            let accepted =
+                futures::stream::poll_fn(|context| listener.poll_accept(context).map(Some));
+            runtime.block_on(accepted.for_each_concurrent(CONNECTIONS, |it| metrics.serve_one(it)));
+        });
+        Ok(address)
+    }
+
+    async fn serve_one(&self, accepted: io::Result<(TcpStream, SocketAddr)>) {
+        // Out of file descriptors, mostly: it passes, but not at once.
+        let Ok((stream, _)) = accepted else { return sleep(PATIENCE).await };
+        let answer = service_fn(|request| {
+            std::future::ready(Ok::<_, Infallible>(self.answer(request.uri().path())))
+        });
+        let connection =
+            http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), answer);
+        // A scraper that went away asks again.
+        let _ = timeout(PATIENCE, connection).await;
+    }
+
+    fn answer(&self, path: &str) -> Response<String> {
+        let (status, kind, body) = match (path == "/metrics").then(|| self.text()) {
+            Some(Ok(text)) => (StatusCode::OK, OPEN_METRICS, text),
+            Some(Err(why)) => (StatusCode::INTERNAL_SERVER_ERROR, "text/plain", why.to_string()),
+            None => (StatusCode::NOT_FOUND, "text/plain", "there is /metrics\n".to_owned()),
+        };
+        let mut response = Response::new(body);
+        *response.status_mut() = status;
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+        response
+    }
+
+    fn text(&self) -> Result<String, fmt::Error> {
+        let (reached, database) = self.0.lock().clone();
+        let (mut registry, clients) = (Registry::with_prefix("soak"), reached.clients);
+        for (name, help, count) in [
+            ("world_seconds", "Time that was lived and judged", reached.world.as_secs()),
+            ("episodes", "Episodes that came to their end", reached.episodes),
+            ("faults", "Faults that have hit somebody", reached.faults),
+            ("drills", "Backups that were restored and had everything", reached.drills),
+            ("acknowledged_writes", "Writes that etcd has acknowledged", clients.acknowledged),
+            ("unknown_writes", "Writes without an answer", clients.unknown),
+            ("reads", "Reads with an answer", clients.reads),
+            ("failed_reads", "Reads without one", clients.failed_reads),
+        ] {
+            registry.register(name, help, ConstCounter::new(count));
+        }
+        let gap = clients.longest_stall_ms as f64 / 1000.0;
+        let gauges = [
+            ("failed", "Whether something was found", f64::from(reached.failed.is_some())),
+            ("longest_write_gap_seconds", "Longest time between two acknowledged writes", gap),
+            ("database_bytes", "Largest database of a member, lately", database as f64),
+        ];
+        let memory = memory_kib("self", "VmRSS:").map(|kib| (kib * 1024) as f64);
+        let memory = memory.map(|bytes| ("resident_memory_bytes", "Memory of this process", bytes));
+        for (name, help, value) in gauges.into_iter().chain(memory) {
+            registry.register(name, help, ConstGauge::new(value));
+        }
+        let mut text = String::new();
+        encode(&mut text, &registry).map(|()| text)
+    }
+}

@@ -1,0 +1,105 @@
+//! A soak that somebody kills: it goes on where it was, and what it had found stays found.
+
+use std::{
+    io::{BufRead, BufReader, Read, Write},
+    net::TcpStream,
+    path::Path,
+    process::{Child, Command, Stdio},
+};
+
+use clap::Parser;
+use k8s_openapi::api::batch::v1::Job;
+use scenarios::cli::Cli;
+use serde_json::Value;
+
+/// A soak that runs, until it is killed by being dropped.
+struct Soak {
+    child: Child,
+    lines: Box<dyn Iterator<Item = String>>,
+}
+
+impl Soak {
+    fn resume(folder: &Path, more: &[&str]) -> Self {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
+        command.args([
+            "soak",
+            "--json",
+            "--resume",
+            "--seed",
+            "1",
+            "--per=5s",
+            "--only=delete the pod of",
+        ]);
+        command.args(["--episode=1s", "--report-every=1s", "--out"]).arg(folder).args(more);
+        let mut child =
+            command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+        let lines = BufReader::new(child.stdout.take().expect("its output")).lines();
+        Self { child, lines: Box::new(lines.map_while(Result::ok)) }
+    }
+
+    /// The next line of this kind.
+    fn told(&mut self, what: &str) -> Value {
+        let mut lines = self.lines.by_ref().map(|it| it.parse::<Value>().expect("JSON"));
+        lines.find(|line| line["what"] == what).expect(what)
+    }
+
+    fn metrics(&mut self) -> String {
+        let mut errors = BufReader::new(self.child.stderr.as_mut().expect("its errors")).lines();
+        let line = errors.next().expect("a line").expect("text");
+        let mut stream =
+            TcpStream::connect(line.split('/').nth(2).expect("a URL")).expect("it listens");
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("asked");
+        let mut text = String::new();
+        stream.read_to_string(&mut text).expect("answered");
+        text
+    }
+}
+
+impl Drop for Soak {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[test]
+fn counts_and_metrics_go_on_with_the_next_seed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let before = Soak::resume(folder.path(), &["--days=9"]).told("report");
+    let mut soak = Soak::resume(folder.path(), &["--days=9", "--metrics=127.0.0.1:0"]);
+    let begin = soak.told("begin");
+    assert!(begin["resumed_after_s"].as_u64() >= before["world_s"].as_u64(), "{begin}");
+    let again = begin["command"].as_str().expect("a command");
+    assert!(
+        again.ends_with("--seed 2") && again.contains("--hours 21") && !again.contains("--resume"),
+        "{again}"
+    );
+    let metrics = soak.metrics();
+    let episodes =
+        metrics.lines().find_map(|it| it.strip_prefix("soak_episodes_total ")?.parse().ok());
+    assert!(episodes >= Some(1_u64), "{metrics}");
+    assert!(soak.told("report")["episodes"].as_u64() > before["episodes"].as_u64());
+}
+
+#[test]
+fn a_violation_is_on_disk_before_it_is_told_and_is_not_resumed_away() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let found =
+        Soak::resume(folder.path(), &["--hours=1", "--planted=silence-is-loss"]).told("violation");
+    assert!(["soak-1.scenario", "soak-1.html"].iter().all(|it| folder.path().join(it).exists()));
+    let verdict = Soak::resume(folder.path(), &["--hours=1"]).told("verdict");
+    assert_eq!(verdict["verdict"], "safety");
+    assert_eq!(verdict["reason"], found["reason"]);
+}
+
+#[test]
+fn the_manifest_is_a_job_whose_command_is_understood() {
+    let (_, job) = include_str!("../campaign/soak.yaml").split_once("---\n").expect("two objects");
+    let written: Value = serde_saphyr::from_str(job).expect("YAML");
+    let job: Job = serde_json::from_value(written.clone()).expect("a Job");
+    assert_eq!(serde_json::json!(job), written, "no field is unknown");
+    let pod = job.spec.and_then(|it| it.template.spec).expect("a pod");
+    let arguments = pod.containers[0].args.iter().flatten().map(String::as_str);
+    Cli::try_parse_from(["scenarios"].into_iter().chain(arguments)).expect("a command");
+}
