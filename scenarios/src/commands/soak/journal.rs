@@ -10,6 +10,7 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
     path::{Path, PathBuf},
+    thread,
 };
 
 use serde_json::Value;
@@ -84,7 +85,9 @@ impl Journal {
     /// Writes something beside the lines, and says where it is.
     pub(super) fn keep(&self, name: &str, text: &str) -> Result<PathBuf, CommandFailed> {
         let path = self.folder.join(name);
-        let written = save(&path, text);
+        // The name of a temporary file is random, and on a simulation's thread it would be drawn from the seed.
+        let written = thread::scope(|scope| scope.spawn(|| save(&path, text)).join());
+        let written = written.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         written.map_err(|error| {
             CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
         })?;
