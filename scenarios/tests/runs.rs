@@ -27,7 +27,9 @@ fn run(lines: &str) -> Value {
 #[test]
 fn a_member_with_other_data_is_found() {
     let same = "expect all members have the same data";
-    let run = run(&format!("{same}\nstep \"c\"\nflip a bit in the database of member 1\n{same}"));
+    let run = run(&format!(
+        "wait 2s\n{same}\nstep \"c\"\nflip a bit in the database of member 1\n{same}"
+    ));
     assert_eq!(run["verdict"], "safety", "{run}");
     assert!(run["steps"][2]["failed"].to_string().contains("the hashes are demo-0 "), "{run}");
 }
@@ -53,6 +55,15 @@ fn a_link_is_cut_both_ways_and_nothing_else() {
     let cuts: Vec<_> = trace.lines().filter(|line| line.contains(" cut: ")).collect();
     assert_eq!(cuts.len(), 2, "{cuts:?}");
     assert!(cuts.iter().all(|it| it.contains("demo-0") && it.contains("demo-2")), "{cuts:?}");
+}
+
+#[test]
+fn a_new_pod_does_not_mend_a_link() {
+    let run =
+        run("cut the link between demo-0 and demo-2 for 1m\ndelete the pod of member 2\nwait 9s\n\
+         heal everything\nexpect 3 members");
+    assert!(run["steps"][1]["timeline"].to_string().contains("goes on with the new pod"), "{run}");
+    assert_eq!(run["verdict"], "pass", "{run}");
 }
 
 #[test]

@@ -106,6 +106,19 @@ fn victim(pod: &Pod) -> Victim {
     Victim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
 }
 
+impl Victim {
+    /// Who runs under this name by now, and under that of its peer.
+    #[must_use]
+    pub fn successor(&self, look: &Observation) -> Option<Self> {
+        let pod = look.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
+        let peer = match &self.peer {
+            Some(peer) => Some(Box::new(peer.successor(look)?)),
+            None => None,
+        };
+        Some(Self { peer, ..victim(pod) })
+    }
+}
+
 impl fmt::Display for Victim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.pod)?;

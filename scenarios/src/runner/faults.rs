@@ -72,9 +72,21 @@ impl Run<'_> {
     /// Ends and begins what is due.
     async fn due(&mut self) -> Result<(), Stopped> {
         self.end_what_is_over().await?;
+        self.follow_links().await?;
         let now = self.user.elapsed();
         for fault in self.faults.take_due(now, self.last.as_ref()) {
             self.begin(fault, false).await?;
+        }
+        Ok(())
+    }
+
+    /// An operator must not get rid of a broken switch by making a pod anew.
+    async fn follow_links(&mut self) -> Result<(), Stopped> {
+        let Some(look) = &self.last else { return Ok(()) };
+        for (fault, before, now) in self.faults.follow(look) {
+            self.note(format!("fault: `{fault}` goes on with the new pod ({now})"));
+            self.user.heal(&fault, Some(&before)).await?;
+            self.user.inject(&self.scenario.cluster, fault, Some(&now)).await?;
         }
         Ok(())
     }

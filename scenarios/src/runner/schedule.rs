@@ -120,6 +120,16 @@ impl FaultSchedule {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
+    /// Moves the faults of links to the pods that have taken the place of their ends: each with whom it hit, and hits now.
+    pub fn follow(&mut self, look: &Observation) -> Vec<(Fault, Victim, Victim)> {
+        let moved = self.lasting.iter_mut().filter_map(|it| {
+            let ends = it.victim.as_mut().filter(|victim| victim.peer.is_some())?;
+            let now = ends.successor(look).filter(|now| now != ends)?;
+            Some((it.fault, std::mem::replace(ends, now.clone()), now))
+        });
+        moved.collect()
+    }
+
     /// Puts one back that could not be ended.
     pub fn try_again(&mut self, lasting: Lasting) {
         self.lasting.push(lasting);
