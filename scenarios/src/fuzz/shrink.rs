@@ -11,7 +11,10 @@ use chaos::{Span, fault::Trigger};
 use super::fair;
 use crate::faults::ScheduledFault;
 use crate::scenario::{
-    Action, Expectation, Instruction, Scenario, Surroundings, actions::Data, parse,
+    Action, Expectation, Instruction, Scenario, Step, Surroundings,
+    actions::{Data, cluster::CREATE},
+    parse,
+    story::Story,
 };
 
 /// A scenario that was made smaller.
@@ -30,6 +33,7 @@ pub fn shrink(
     fails: &mut dyn FnMut(&Scenario) -> bool,
 ) -> Shrunk {
     let mut shrinker = Shrinker { best: scenario.clone(), tried: 0, budget, fails };
+    shrinker.boldly();
     loop {
         let before = shrinker.best.clone();
         shrinker.steps();
@@ -72,6 +76,23 @@ impl Shrinker<'_> {
         change(&mut candidate);
         candidate.steps.retain(|step| !step.instructions.is_empty());
         self.take(candidate)
+    }
+
+    /// What saves most where it works, and makes every later try quicker.
+    fn boldly(&mut self) {
+        for step in (1..self.best.steps.len()).rev() {
+            if self.changed(|scenario| begin_at(scenario, step)) {
+                break;
+            }
+        }
+        self.changed(|scenario| {
+            without(scenario, |it| matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal)))
+        });
+        self.changed(|scenario| {
+            scenario.traffic = None;
+            scenario.finally.retain(|it| *it != Expectation::WritesReadable);
+            without(scenario, |it| *it == Instruction::Expect(Expectation::WritesReadable));
+        });
     }
 
     /// Whole steps, from the end: what comes after the failure goes first.
@@ -127,6 +148,30 @@ impl Shrinker<'_> {
                 self.changed(|scenario| resize(scenario, size));
             }
         }
+    }
+}
+
+/// In the place of all steps before this one, the cluster is created as they leave it. Lines that make no sense without
+/// those steps go with them.
+fn begin_at(scenario: &mut Scenario, step: usize) {
+    let anew = |it: &Scenario| Story::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
+    let mut story = anew(scenario);
+    let mut before = scenario.steps[..step].iter().flat_map(|it| &it.instructions);
+    let told = before.try_for_each(|it| story.tell(it));
+    let (Ok(()), Some(count), Some(within)) = (told, story.size, Span::from_millis(300_000)) else {
+        return;
+    };
+    (scenario.cluster.size, scenario.cluster.version) = (count, story.version);
+    let instructions =
+        vec![CREATE.once(), Instruction::Expect(Expectation::Members { count, within })];
+    scenario.steps.splice(..step, [Step { title: "create".to_owned(), instructions }]);
+    let mut story = anew(scenario);
+    without(scenario, |it| story.tell(it).is_err());
+}
+
+fn without(scenario: &mut Scenario, mut goes: impl FnMut(&Instruction) -> bool) {
+    for step in &mut scenario.steps {
+        step.instructions.retain(|it| !goes(it));
     }
 }
 
@@ -259,6 +304,22 @@ mod tests {
         let expects = |it: &Scenario| fails(it) && it.to_string().contains("expect");
         let shrunk = shrink(&scenario, 1_000, &mut |it| expects(it)).scenario;
         assert!(shrunk.to_string().contains("heal everything"), "{shrunk}");
+    }
+
+    #[test]
+    fn the_first_try_begins_with_the_last_step() {
+        let read = |size, lines: &str| {
+            let heading = format!("cluster demo: size {size}, version 3.5.21\nstep \"create\"");
+            parse(&format!("{heading}\ncreate the cluster\n{lines}")).expect("a scenario")
+        };
+        let long = read(
+            1,
+            "scale to 3\nback up the cluster\nstep \"b\"\nrestore the cluster in place\nkill leader",
+        );
+        assert_eq!(
+            shrink(&long, 1, &mut |_| true).scenario,
+            read(3, "expect 3 members\nstep \"b\"\nkill leader")
+        );
     }
 
     #[test]

@@ -46,6 +46,8 @@ impl Campaign<'_> {
                 let text = written(&smallest.scenario, &answer.attempt, planted, true);
                 self.write(&text, answer)?;
                 self.found[index].faults = faults(&smallest.scenario);
+                // What is told at the end is of the file that is left.
+                self.found[index].attempt = answer.attempt.clone();
             }
         }
         Ok(())
