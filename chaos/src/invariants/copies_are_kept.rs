@@ -73,7 +73,7 @@ fn judge(deed: &DestructiveCall, look: &Observation) -> Option<String> {
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < NOTICED_WITHIN));
     (after + unnoticed < needed).then(|| {
         format!(
-            "{} left {after} members with the data of the {before} that had it; {wanted} are wanted",
+            "the operator's {} left {after} members with the data of the {before} that had it; {wanted} are wanted",
             deed.call
         )
     })

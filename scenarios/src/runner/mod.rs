@@ -83,6 +83,7 @@ pub async fn run_on(
         faults: FaultSchedule::default(),
         untested: Vec::new(),
         unjudged: Vec::new(),
+        said_then: None,
         step_began: Duration::ZERO,
         histories: 0,
         drills: 0,
@@ -156,6 +157,8 @@ struct Run<'a> {
     untested: Vec<Untested>,
     /// Faults after which nothing was expected yet, and nobody has waited.
     unjudged: Vec<String>,
+    /// What the cluster said when a rule was broken first.
+    said_then: Option<Vec<String>>,
     step_began: Duration,
     /// How often the clients have begun anew, with a history of its own.
     histories: u32,
@@ -353,6 +356,9 @@ impl Run<'_> {
             self.note_at(look.at, format!("VIOLATION {violation}"));
         }
         self.last = Some(look);
+        if self.said_then.is_none() && !self.watch.violations().is_empty() {
+            self.said_then = Some(self.said().await);
+        }
         Ok(())
     }
 

@@ -59,8 +59,11 @@ fn words<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
 }
 
 impl Run<'_> {
-    /// What the status said when it was seen last, and the last warnings.
+    /// What the status said when a rule was broken, or else when it was seen last, and the last warnings by then.
     pub(super) async fn said(&self) -> Vec<String> {
+        if let Some(said) = &self.said_then {
+            return said.clone();
+        }
         let resource = self.last.as_ref().and_then(|look| look.resource.as_ref());
         let conditions = amiss(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));

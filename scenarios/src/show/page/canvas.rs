@@ -17,7 +17,7 @@ const SMALLEST: f64 = 0.8;
 /// A drawing that grows downwards.
 pub(super) struct Canvas {
     shapes: String,
-    /// Names of lanes on the right, which lie over everything.
+    /// Names of lanes on the right, for windows that show only the end.
     names: Vec<((f64, f64), String)>,
     /// The time at its left end.
     from: Duration,
@@ -115,14 +115,14 @@ impl Canvas {
     pub(super) fn name(&mut self, y: f64, text: &str) {
         let at = (self.left - 8.0, y);
         self.text(at, text, "text-anchor=\"end\" fill=\"#445\"");
-        let end = (self.right() - 8.0, y);
+        let end = (self.right() + 8.0, y);
         self.names.push((end, text.to_owned()));
     }
 
     /// The whole drawing, so many pixels high.
     pub(super) fn finish(mut self, height: f64) -> String {
         for (end, name) in std::mem::take(&mut self.names) {
-            self.text(end, &name, "class=\"narrow\" text-anchor=\"end\"");
+            self.text(end, &name, "class=\"narrow\"");
         }
         format!(
             "<div class=\"picture\"><svg xmlns=\"http://www.w3.org/2000/svg\" \

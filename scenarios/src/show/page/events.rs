@@ -11,6 +11,9 @@ use crate::report::{Moment, Report, StepReport};
 /// Events that stay open before the end of the last step.
 const OPEN: usize = 40;
 
+/// Events that are told on top of the page.
+const JUST_BEFORE: usize = 8;
+
 /// From so many on, an event is one that repeats.
 const REPEATS: usize = 10;
 
@@ -40,6 +43,20 @@ pub(super) fn list(report: &Report) -> String {
         }
     }
     html.push_str("</section>\n");
+    html
+}
+
+/// The last events up to the first broken rule, but for the status, which is told beside them.
+pub(super) fn just_before(report: &Report) -> String {
+    let Some(violation) = report.violations.first() else { return String::new() };
+    let all = report.steps.iter().flat_map(|step| &step.timeline);
+    let led_there = |it: &&Moment| {
+        it.at <= violation.at && !["status", "violation"].contains(&class_of(&it.what))
+    };
+    let mut last: Vec<Moment> = all.rev().filter(led_there).take(JUST_BEFORE).cloned().collect();
+    last.reverse();
+    let mut html = String::from("<h2>Just before</h2>\n");
+    table(&mut html, &last);
     html
 }
 

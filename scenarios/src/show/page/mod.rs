@@ -59,6 +59,7 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
         let _ = writeln!(html, "<p class=\"said\">{}</p>", escape(&line));
     }
     let _ = writeln!(html, "<p>reproduce: <code>{}</code></p>", escape(&subject.reproduce));
+    html.push_str(&events::just_before(report));
     let early = up_to_the_violation(report);
     html.push_str(&pictures(report, early.as_ref(), chronicle));
     html.push_str("<div class=\"columns\">\n");
@@ -141,8 +142,9 @@ tr.status td:last-child { color: #667; }
 tr.violation td:last-child { color: #c0262d; font-weight: 700; }
 /* What does not fit is seen from its end, where the failure is. */
 .picture { overflow-x: auto; direction: rtl; border: 1px solid #dde; margin: .5em 0; }
-.narrow { display: none; fill: #1c1f23; stroke: #fff; stroke-width: 3px; paint-order: stroke; }
-@media (max-width: 1000px) { .narrow { display: inline; } }
+.narrow { display: none; fill: #1c1f23; }
+@media (max-width: 1000px) { .narrow { display: inline; } svg { overflow: visible; margin-right: 130px; } }
+.legend span { display: inline-block; margin-right: 1.2em; font-size: 12px; }
 svg { display: block; direction: ltr; font: 11px system-ui, sans-serif; }
 ";
 

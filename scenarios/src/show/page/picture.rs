@@ -46,9 +46,19 @@ pub(super) fn draw(report: &Report, chronicle: &Chronicle, from: Duration) -> St
     drawing.time(bottom);
     drawing.violations(bottom);
     drawing.failure(report, bottom);
-    drawing.legend();
     let height = drawing.y + 10.0;
-    drawing.canvas.finish(height)
+    drawing.canvas.finish(height) + &legend()
+}
+
+/// Text beside the picture, so that it wraps in a narrow window.
+fn legend() -> String {
+    let roles =
+        [Role::Leader, Role::Voter, Role::Learner, Role::Leaderless, Role::Silent, Role::Down];
+    let entry =
+        |sign, (fill, words)| format!("<span><b style=\"color: {fill}\">{sign}</b> {words}</span>");
+    let roles = roles.map(|role| entry('■', look_of(role))).concat();
+    let writes = entry('●', ("#6d28d9", "writes of the operator since the look before"));
+    format!("<p class=\"legend\">{roles}{writes}</p>\n")
 }
 
 struct Drawing<'a> {
@@ -316,23 +326,6 @@ impl Drawing<'_> {
         let text: String = reason.chars().take(LONGEST_REASON).collect();
         self.canvas.text((x, self.y), &format!("\u{2717} {text}"), style);
         self.y += 15.0;
-    }
-
-    fn legend(&mut self) {
-        let mut x = self.canvas.left();
-        self.y += 6.0;
-        let roles =
-            [Role::Leader, Role::Voter, Role::Learner, Role::Leaderless, Role::Silent, Role::Down];
-        for role in roles {
-            let (fill, words) = look_of(role);
-            self.canvas.area((x, self.y - 9.0), (11.0, 11.0), fill, "");
-            self.canvas.text((x + 15.0, self.y), words, "fill=\"#445\"");
-            x += 15.0 + width_of(words) + 18.0;
-        }
-        self.canvas.dot((x + 5.0, self.y - 4.0), 3.5, "#6d28d9", "");
-        let text = "writes of the operator since the look before";
-        self.canvas.text((x + 15.0, self.y), text, "fill=\"#445\"");
-        self.y += 8.0;
     }
 
     /// Runs of equal values, each with its begin and end.
