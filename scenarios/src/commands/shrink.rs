@@ -25,6 +25,9 @@ use crate::{
     stop_signal,
 };
 
+/// Tries between two lines of progress in a log.
+const TOLD_EVERY: u32 = 5;
+
 pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
     let found = library::find(&options.scenario);
     let entry = found.map_err(|error| CommandFailed::BadInput(error.to_string()))?;
@@ -42,8 +45,12 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
     let time = options.lasting.duration();
     let limits = Limits { tries: options.budget, time, run: Duration::MAX };
     let mut progress = Progress::on_stderr();
-    let mut tell = |tried, smallest: &_| {
-        progress.show(&format!("{tried} tried, {} faults left", faults(smallest)));
+    let mut tell = |tried: u32, smallest: &_| {
+        let line = format!("{tried} tried, {} faults left", faults(smallest));
+        progress.show(&line);
+        if !progress.is_seen() && tried % TOLD_EVERY == 0 {
+            eprintln!("{line}");
+        }
     };
     let arguments = arguments(planted);
     let smallest = make_smaller(&entry.scenario, &failed, &limits, &arguments, &mut tell);

@@ -76,7 +76,7 @@ impl Show for Human {
     }
 
     fn end(&mut self, report: &Report) {
-        if self.quiet && report.untested.is_empty() {
+        if self.quiet && (report.untested.is_empty() || report.verdict != Verdict::Pass) {
             return;
         }
         if self.brief && report.verdict == Verdict::Pass {

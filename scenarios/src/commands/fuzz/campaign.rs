@@ -193,7 +193,7 @@ impl<'a> Campaign<'a> {
     }
 
     /// Writes what there is to report by now.
-    fn report(&self) -> Result<(), CommandFailed> {
+    pub(super) fn report(&self) -> Result<(), CommandFailed> {
         let Some(path) = &self.options.junit else { return Ok(()) };
         save(path, &show::junit(&self.shown())).map_err(|error| {
             let path = path.display();

@@ -48,6 +48,7 @@ impl Campaign<'_> {
                 self.found[index].faults = faults(&smallest.scenario);
                 // What is told at the end is of the file that is left.
                 self.found[index].attempt = answer.attempt.clone();
+                self.report()?;
             }
         }
         Ok(())
