@@ -10,7 +10,9 @@ mod ci;
 mod compare;
 mod determinism;
 mod fuzz;
+mod jobs;
 mod list;
+mod manual;
 mod outputs;
 mod planted;
 mod recording;
@@ -19,6 +21,7 @@ mod run;
 mod shrink;
 mod soak;
 mod sweep;
+mod timeout;
 
 use std::{fs, io, io::Write, path::Path, process::ExitCode};
 
@@ -26,6 +29,7 @@ use crate::{
     cli::{Cli, Command},
     report::{EXIT_BAD_INPUT, Verdict},
     scenario::sentence::{Place, sentences, wording},
+    show::paint::Paint,
     stop_signal::StopSignal,
 };
 
@@ -78,6 +82,7 @@ fn readable() -> fs::Permissions {
 /// Does what the command line says.
 #[must_use]
 pub fn execute(cli: Cli) -> ExitCode {
+    Paint::choose(cli.color);
     let result = match cli.command {
         Command::List(options) => list::list(&options).map(|()| Verdict::Pass),
         Command::Run(options) => run::run(&options),
@@ -92,6 +97,8 @@ pub fn execute(cli: Cli) -> ExitCode {
         Command::Planted(options) => planted::run(&options),
         Command::Soak(options) => soak::soak(&options),
         Command::Compare(options) => compare::compare(&options),
+        Command::Completion { shell } => Ok(manual::completion(shell)),
+        Command::Man { folder } => manual::pages(&folder),
         Command::Language => {
             language();
             Ok(Verdict::Pass)
@@ -126,7 +133,14 @@ fn language() {
         }
         println!();
     }
-    println!("MEMBER is `the leader`, `a follower`, `a learner` or `member N`, counted from 0.");
+    println!(
+        "MEMBER is `the leader`, `a follower`, `a learner` or `member N`, counted from 0; so is PEER."
+    );
+    println!(
+        "It may be several, each hit by itself: `N followers`, `a majority` (with the leader), \
+         `a zone` (the leader's), `all members`."
+    );
+    println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000.");
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."
     );

@@ -84,6 +84,7 @@ pub async fn run_on(
         faults: FaultSchedule::default(),
         untested: Vec::new(),
         unjudged: Vec::new(),
+        said_then: None,
         step_began: Duration::ZERO,
         histories: 0,
         drills: 0,
@@ -158,6 +159,8 @@ struct Run<'a> {
     untested: Vec<Untested>,
     /// Faults after which nothing was expected yet, and nobody has waited.
     unjudged: Vec<String>,
+    /// What the cluster said when a rule was broken first.
+    said_then: Option<Vec<String>>,
     step_began: Duration,
     /// How often the clients have begun anew, with a history of its own.
     histories: u32,
@@ -357,6 +360,9 @@ impl Run<'_> {
         }
         self.noted.see(&look);
         self.last = Some(look);
+        if self.said_then.is_none() && !self.watch.violations().is_empty() {
+            self.said_then = Some(self.said().await);
+        }
         Ok(())
     }
 
@@ -386,7 +392,7 @@ impl Run<'_> {
         let unheard = self.unheard(&history);
         self.settled_history.extend(unheard);
         self.told = history.highest_revision();
-        self.summary = add(self.summary, history.summary(self.user.elapsed()));
+        self.summary = self.summary.and(history.summary(self.user.elapsed()));
     }
 
     /// A copy, so that clients can go on while it is judged.
@@ -449,15 +455,5 @@ impl Run<'_> {
             untested,
             took: self.user.elapsed(),
         }
-    }
-}
-
-fn add(one: Summary, other: Summary) -> Summary {
-    Summary {
-        acknowledged: one.acknowledged + other.acknowledged,
-        unknown: one.unknown + other.unknown,
-        reads: one.reads + other.reads,
-        failed_reads: one.failed_reads + other.failed_reads,
-        longest_stall_ms: one.longest_stall_ms.max(other.longest_stall_ms),
     }
 }

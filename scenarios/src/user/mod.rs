@@ -15,6 +15,7 @@ mod endpoint;
 mod files;
 mod filling;
 mod forgetting;
+mod hashes;
 mod issuer;
 mod kinds;
 mod members;
