@@ -6,6 +6,9 @@
 //! Deliberately does not know: how any of it is brought about.
 
 mod backup;
+mod backup_options;
+mod backup_status;
+mod bootstrap;
 mod client_service;
 mod cluster;
 mod conditions;
@@ -34,10 +37,11 @@ use serde_json::Value;
 
 pub(crate) use backup::ASKED_AT;
 pub use backup::{
-    BackupOptions, BackupPhase, BackupReference, BackupStatus, Bootstrap, ClusterReference,
-    Continuous, ContinuousStatus, DrillStatus, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, Join,
-    Keep, Restore, backup_crd,
+    BackupPhase, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, backup_crd,
 };
+pub use backup_options::{BackupOptions, Continuous, Keep};
+pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
+pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
 pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED, MAX_SIZE, PAUSED, SpecVersion};
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
