@@ -190,7 +190,25 @@ pub struct NotAVersion {
     text: String,
 }
 
+/// A backup of a later minor release than that which is to read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("was made by etcd {made}, which {reader} cannot read")]
+pub struct TooNew {
+    /// Version that made it.
+    pub made: EtcdVersion,
+    /// Version that is to read it.
+    pub reader: EtcdVersion,
+}
+
 impl EtcdVersion {
+    /// Whether this etcd reads a backup that names this version. Of one that names none, etcd itself has to tell.
+    pub(crate) fn reads_backup_of(self, made: &str) -> Result<(), TooNew> {
+        match made.parse::<Self>() {
+            Ok(made) if made.is_later_minor_than(self) => Err(TooNew { made, reader: self }),
+            _ => Ok(()),
+        }
+    }
+
     /// Whether this is of a later minor release, behind which etcd does not go back.
     #[must_use]
     pub fn is_later_minor_than(self, other: Self) -> bool {

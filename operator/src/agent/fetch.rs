@@ -27,7 +27,7 @@ use crate::{
     database::{self, AllLater, Database, Edit, RewriteFailed, rewrite_with},
     etcd::CallFailed,
     moment::Moment,
-    version::EtcdVersion,
+    version::TooNew,
 };
 
 /// Why there is nothing to begin with.
@@ -78,17 +78,8 @@ pub enum FetchFailed {
     #[error("failed to read {0}, a part of the log")]
     Log(String, #[source] Unreadable),
     /// etcd does not go back behind a version.
-    #[error(
-        "backup {name} was made by etcd {made}, which {wanted} cannot read: set spec.version to {made}"
-    )]
-    Version {
-        /// Its name.
-        name: String,
-        /// Version that made it.
-        made: EtcdVersion,
-        /// Version that is to read it.
-        wanted: EtcdVersion,
-    },
+    #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
+    Version(String, TooNew),
     /// Only a log knows times.
     #[error("a file says nothing of {0}: name a revision to go back to")]
     NoTimes(Timestamp),
@@ -210,7 +201,8 @@ async fn of_cluster(
     let wanted = Wanted { from, by_name: *by_name, to: *to, prefix, reader, through_log };
     let Found { stored, log, to, compact } = find(&store, &wanted, cluster).await?;
     let (backup, edit) = (&stored.manifest, Edit { to, begin_at: job.begin_at, compact });
-    check_version(backup, job.version)?;
+    let readable = job.version.reads_backup_of(&backup.etcd_version);
+    readable.map_err(|why| FetchFailed::Version(backup.name.clone(), why))?;
     if backup.authentication == Some(true) && !job.certificates {
         return Err(FetchFailed::Authentication(backup.name.clone()));
     }
@@ -280,16 +272,6 @@ async fn check_quota(
         return Ok(());
     }
     Err(FetchFailed::Quota { name: name.to_owned(), size, quota })
-}
-
-fn check_version(backup: &Manifest, wanted: EtcdVersion) -> Result<(), FetchFailed> {
-    let made = backup.etcd_version.parse::<EtcdVersion>();
-    match made {
-        Ok(made) if made.is_later_minor_than(wanted) => {
-            Err(FetchFailed::Version { name: backup.name.clone(), made, wanted })
-        }
-        _ => Ok(()),
-    }
 }
 
 /// What an earlier try has left: etcd's program refuses to write into a folder that has something in it. No

@@ -44,9 +44,7 @@ pub(super) struct Wanted<'a> {
 
 impl Wanted<'_> {
     fn can_read(&self, backup: &Stored) -> bool {
-        let made = backup.manifest.etcd_version.parse::<EtcdVersion>();
-        let made = made.ok().zip(self.reader);
-        made.is_none_or(|(made, reader)| !made.is_later_minor_than(reader))
+        self.reader.is_none_or(|it| it.reads_backup_of(&backup.manifest.etcd_version).is_ok())
     }
 }
 

@@ -160,9 +160,8 @@ pub(super) async fn examine(
         history: None,
         path,
     };
-    let made = backup.etcd_version.parse::<EtcdVersion>().ok();
-    if let Some(made) = made.filter(|it| it.is_later_minor_than(job.version)) {
-        let EtcdVersion { major, minor, .. } = made;
+    if let Err(why) = job.version.reads_backup_of(&backup.etcd_version) {
+        let EtcdVersion { major, minor, .. } = why.made;
         let made = format!("{major}.{minor}");
         return Err(Unfit::Version { file: name, made, wanted: job.version }.into());
     }

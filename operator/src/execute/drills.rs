@@ -139,8 +139,8 @@ fn drill_cluster(
 
 /// What made the backup, where the cluster has gone back behind that since: etcd cannot read it there.
 fn later_minor(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
-    let made: EtcdVersion = backup.status.as_ref()?.etcd_version.as_ref()?.parse().ok()?;
-    made.is_later_minor_than(than).then_some(made)
+    let made = backup.status.as_ref()?.etcd_version.as_ref()?;
+    than.reads_backup_of(made).err().map(|it| it.made)
 }
 
 /// The user's labels are there to be selected by Services, budgets and policies of the user, and clients are not to be

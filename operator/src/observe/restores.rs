@@ -402,19 +402,14 @@ impl Restores<'_> {
     /// etcd does not go back behind a minor release, and asks users who they are. Found out before anybody is stopped for
     /// it.
     fn can_be_read(&self, name: &str, status: &EtcdBackupStatus) -> Result<(), String> {
-        let made = status.etcd_version.as_ref().and_then(|it| it.parse().ok());
-        let wanted = self.desired.version;
-        match made.filter(|made: &EtcdVersion| made.is_later_minor_than(wanted)) {
-            Some(made) => Err(format!(
-                "EtcdBackup {name} was made by etcd {made}, which {wanted} cannot read: set spec.version to {made}"
-            )),
-            None if status.authentication == Some(true)
-                && !self.desired.asks_for_certificates() =>
-            {
-                Err(format!("EtcdBackup {name} {WANTS_CERTIFICATES}"))
-            }
-            None => Ok(()),
+        let made = status.etcd_version.as_deref().unwrap_or_default();
+        if let Err(why) = self.desired.version.reads_backup_of(made) {
+            return Err(format!("EtcdBackup {name} {why}: set spec.version to {}", why.made));
         }
+        if status.authentication == Some(true) && !self.desired.asks_for_certificates() {
+            return Err(format!("EtcdBackup {name} {WANTS_CERTIFICATES}"));
+        }
+        Ok(())
     }
 
     fn backups(&self) -> Api<EtcdBackup> {

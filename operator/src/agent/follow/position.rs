@@ -16,7 +16,6 @@ use crate::agent::{
     manifest::MANIFEST,
     stored::{Stored, listed, read_sound},
 };
-use crate::version::EtcdVersion;
 
 /// The last revision that is in the store.
 #[derive(Clone, Debug)]
@@ -28,7 +27,7 @@ pub(super) struct Position {
     /// What was written with it, where that is known.
     pub(super) writes: Revision,
     /// The etcd that has made the newest full backup. Moments are built on that.
-    pub(super) made_by: Option<EtcdVersion>,
+    pub(super) made_by: Option<String>,
 }
 
 /// Finds it; None where neither a full backup nor a log of this history is there. Where etcd still has what came after the
@@ -52,7 +51,7 @@ pub(super) async fn find(
         return Ok(backup);
     };
     let (last, until) = (span.last, span.until);
-    let made_by = backup.as_ref().and_then(|it| it.made_by);
+    let made_by = backup.as_ref().and_then(|it| it.made_by.clone());
     if let Some(backup) = backup.filter(|it| it.last >= last && !may_follow(last)) {
         return Ok(Some(backup));
     }
@@ -81,7 +80,7 @@ async fn newest_backup(
         };
         if backup.history == Some(history.to_string()) {
             let (last, until) = (backup.revision, backup.time);
-            let made_by = backup.etcd_version.parse().ok();
+            let made_by = Some(backup.etcd_version);
             return Ok(Some(Position { last, until, writes: Revision::new(), made_by }));
         }
     }

@@ -48,7 +48,7 @@ pub(super) struct Record {
     /// Leases whose length is in the store.
     leases: BTreeMap<i64, i64>,
     /// The etcd that has made the full backup which moments are built on.
-    base: Option<EtcdVersion>,
+    base: Option<String>,
 }
 
 impl Record {
@@ -130,13 +130,11 @@ impl Record {
 
     /// Whether the cluster can still read what moments are built on: it may have gone back to an earlier release.
     pub(super) fn can_be_read_by(&self, version: &str) -> Result<(), FollowFailed> {
-        let reader = version.parse::<EtcdVersion>().ok();
-        match self.base.zip(reader).filter(|(made, reader)| made.is_later_minor_than(*reader)) {
-            Some((made, reader)) => Err(FollowFailed::NoBackup(format!(
-                "the latest one was made by etcd {made}, which {reader} cannot read"
-            ))),
-            None => Ok(()),
-        }
+        let (Some(made), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
+            return Ok(());
+        };
+        let readable = reader.reads_backup_of(made);
+        readable.map_err(|why| FollowFailed::NoBackup(format!("the latest one {why}")))
     }
 
     /// Adds what was heard. Where that fails, it is heard again.
