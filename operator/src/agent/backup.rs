@@ -358,6 +358,7 @@ mod tests {
             name: "b".to_owned(),
             time: at(12),
             keep: is_scheduled.then(Default::default),
+            spare: None,
             recoveries: None,
             leads_to: None,
             log_hours: None,

@@ -107,6 +107,9 @@ pub struct BackupJob {
     /// Which earlier backups to keep, as in `spec.backup.keep`, in JSON; all of them when left out.
     #[arg(long, value_parser = json::<Keep>)]
     pub keep: Option<Keep>,
+    /// Name of a backup that is kept whatever that rule says: somebody reads it.
+    #[arg(long)]
+    pub spare: Option<String>,
     /// How often the cluster went on from a single member. A log goes on only from a backup that knows.
     #[arg(long)]
     pub recoveries: Option<u32>,

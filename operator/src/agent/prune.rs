@@ -104,6 +104,7 @@ async fn outdated(
         let time = &it.manifest.time;
         !kept.contains(time) && Some(*time) != below && !bridges.contains(time)
     });
+    backups.retain(|it| job.spare.as_ref() != Some(&it.manifest.name));
     backups.sort_by_key(|it| it.manifest.time);
     Ok((backups, unfinished(&files, job.time)))
 }

@@ -36,8 +36,8 @@ use crate::{
     identity::{Identity, domain_of},
     moment::MARK,
     observe::{
-        AgentPod, AgentState, BEFORE_RESTORE, CachesClosed, CachesSynced, Stores, agent_pod,
-        is_owned_by,
+        AgentPod, AgentState, BEFORE_RESTORE, CachesClosed, CachesSynced, DrillCluster, Stores,
+        agent_pod, is_owned_by,
     },
     resources::{
         FIELD_MANAGER,
@@ -317,6 +317,7 @@ impl Context {
             tls: serves_tls(cluster).then(|| identity.tls_secret()),
             more: [
                 keep(backup, goes_by),
+                self.spare(cluster, &identity).await?,
                 since(cluster),
                 only_found(attempt),
                 log(cluster),
@@ -338,6 +339,22 @@ impl Context {
             info!(namespace, pod, member, "backing up");
         }
         Ok(())
+    }
+
+    /// Arguments by which the backup stays that a drill proves. The cache may not show a drill that has just begun.
+    async fn spare(
+        &self,
+        cluster: &EtcdCluster,
+        identity: &Identity,
+    ) -> Result<Vec<String>, Failed> {
+        if cluster.spec.backup.as_ref().is_none_or(|it| it.drill.is_none()) {
+            return Ok(Vec::new());
+        }
+        let clusters: Api<EtcdCluster> = self.api(&identity.namespace);
+        let drill = clusters.get_opt(&identity.drill()).await;
+        let drill = drill.map_err(failed_to("look for a drill"))?;
+        let drill = drill.and_then(|it| DrillCluster::of(&it, identity));
+        Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
 
     /// Notes at the object when the backup was asked for, as it is now. The role of an earlier release does not allow it,

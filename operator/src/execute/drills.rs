@@ -17,7 +17,7 @@ use crate::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
         TlsMode,
     },
-    backup::drilled,
+    backup::{SCHEDULED, drilled},
     causes::{chain, refusal_of},
     desired::Desired,
     identity::DRILL_ANNOTATION,
@@ -39,7 +39,13 @@ impl Executor<'_> {
     ) -> kube::Result<DrillStatus> {
         let failed =
             |backup: &str, why| drilled(begun.clone(), backup, Err(why), self.backend.clock.now());
-        let there = self.complete_backups().await?;
+        let backups: Api<EtcdBackup> = self.objects();
+        let mut there = backups.list(&ListParams::default()).await?.items;
+        if there.iter().any(|it| self.may_prune(it)) {
+            // The drill stays due.
+            return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
+        }
+        there.retain(|it| self.is_complete(it));
         // Somebody may have deleted the EtcdBackup of the latest.
         let named = there.iter().find(|it| it.name_any() == backup);
         let latest = || there.iter().max_by_key(|it| it.asked_at());
@@ -73,16 +79,17 @@ impl Executor<'_> {
         })
     }
 
-    /// The backups of this cluster that are complete.
-    async fn complete_backups(&self) -> kube::Result<Vec<EtcdBackup>> {
-        let backups: Api<EtcdBackup> = self.objects();
-        let all = backups.list(&ListParams::default()).await?.items.into_iter();
-        let own = self.desired.identity.full_name();
-        let complete = all.filter(|it| {
-            let status = it.status.as_ref();
-            status.is_some_and(|it| it.completed.is_some() && it.cluster.as_ref() == Some(&own))
-        });
-        Ok(complete.collect())
+    /// Whether it is a backup of this cluster, and complete.
+    fn is_complete(&self, backup: &EtcdBackup) -> bool {
+        let own = Some(self.desired.identity.full_name());
+        backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
+    }
+
+    /// Whether it may have a pod already that the plan has not heard of. That was not told which backup to spare.
+    fn may_prune(&self, backup: &EtcdBackup) -> bool {
+        backup.spec.cluster_ref.name == self.desired.identity.name
+            && backup.annotations().contains_key(SCHEDULED)
+            && backup.status.as_ref().is_none_or(|it| !it.phase.is_final() && it.message.is_none())
     }
 }
 
