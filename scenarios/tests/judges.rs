@@ -141,6 +141,32 @@ step "back to the moment before"
   expect 3 members within 180s
 "#;
 
+/// A cluster goes back to a moment, and then once more to the same one.
+const TWICE: &str = r#"
+cluster demo: size 1, version 3.6.17, volumes deleted with it
+traffic: 4 puts and 4 reads per second over 5 keys
+
+step "every write is stored"
+  create the cluster
+  expect 1 member within 60s
+  store every write within 5s
+  wait 60s
+  note what the cluster has
+  expect what was noted is stored within 5m
+
+step "back"
+  restore the cluster to what was noted
+  expect the cluster is restored within 5m
+  expect 1 member within 60s
+  wait 60s
+
+step "and back again"
+  restore the cluster to what was noted
+  expect the cluster is restored within 5m
+  expect 1 member within 60s
+  wait 10s
+"#;
+
 /// One survivor goes on, and gives others the revisions that were lost.
 const SURVIVOR: &str = include_str!("../files/back-after-a-recovery.scenario");
 
@@ -357,4 +383,11 @@ fn writes_of_before_a_recovery_among_those_since() {
 #[test]
 fn a_full_backup_that_went_before_its_moments() {
     breaks(MOMENT, "one-backup-for-all", PROMISE);
+}
+
+#[test]
+fn a_second_way_back_that_takes_revisions_back() {
+    let good = run(TWICE, None);
+    assert_eq!(good["verdict"], "pass", "{good}");
+    breaks(TWICE, "same-distance-again", "revisions go on after a restore");
 }
