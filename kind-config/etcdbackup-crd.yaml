@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "22"
+    etcd.etcd.io/crd-revision: "23"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -286,7 +286,7 @@ spec:
                 nullable: true
                 type: string
               size:
-                description: Size of the snapshot in bytes.
+                description: Size of the snapshot in bytes, before it is compressed.
                 format: int64
                 nullable: true
                 type: integer

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "22"
+    etcd.etcd.io/crd-revision: "23"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -53,6 +53,10 @@ spec:
                 description: Backups of the cluster.
                 nullable: true
                 properties:
+                  compression:
+                    description: How full backups are compressed. Left out, they are not. One of Zstd, Disabled.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
                   continuous:
                     description: |-
                       Store every write within seconds, and be able to go back to any moment. `{}` is enough. Left out, what is written
@@ -72,6 +76,31 @@ spec:
                       When the latest backup is proven, in UTC and written as the schedule is: it is restored into a cluster of
                       one member of its own, compared with what was backed up, and that cluster is deleted. Left out, never.
                     nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  encryption:
+                    description: |-
+                      Encrypt all backups of the cluster and its log for keys of your own, whichever store they go to. Left out, whoever
+                      reads the store reads the data.
+                    nullable: true
+                    properties:
+                      recipients:
+                        description: >-
+                          Public keys as `age-keygen` prints them (`age1…`), at most 16. The secret half
+                          of any one of them reads what is stored.
+                        items:
+                          x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  identitySecretRef:
+                    description: >-
+                      A Secret with files of `age-keygen`, for drills and restores of what is
+                      encrypted. Backups are made without it.
+                    nullable: true
+                    properties:
+                      name:
+                        description: Name of the Secret.
+                        x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   keep:
                     description: >-
@@ -296,6 +325,16 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       from:
                         description: Name of the backup, or `latest`.
+                        x-kubernetes-preserve-unknown-fields: true
+                      identitySecretRef:
+                        description: >-
+                          A Secret with files of `age-keygen`, where the backup is encrypted. Defaults to
+                          `spec.backup.identitySecretRef`.
+                        nullable: true
+                        properties:
+                          name:
+                            description: Name of the Secret.
+                            x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                       store:
                         description: The store that has the backup.

@@ -13,6 +13,7 @@ mod client_service;
 mod cluster;
 mod conditions;
 mod defragmentation;
+mod encryption;
 mod flags;
 mod input;
 mod kubernetes;
@@ -39,7 +40,7 @@ pub(crate) use backup::ASKED_AT;
 pub use backup::{
     BackupPhase, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, backup_crd,
 };
-pub use backup_options::{BackupOptions, Continuous, Keep};
+pub use backup_options::{BackupOptions, Compression, Continuous, Keep};
 pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
 pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
@@ -47,6 +48,8 @@ pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED, MAX_SIZE, PAUSED, SpecVe
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
 pub(crate) use conditions::{JOINING, MOVED_OUT, QUORUM_LOST, RESTORING, RESUMING, STOPPED};
 pub use defragmentation::Defragmentation;
+pub(crate) use encryption::{ENCRYPTED, Recipient, SECRET_KEY, has_secret_key, recipients};
+pub use encryption::{Encryption, RecipientsRefused};
 pub(crate) use flags::{lines as flag_lines, longer_log};
 pub(crate) use maintenance::WindowState;
 pub use maintenance::{Maintenance, MaintenanceWindow, WindowRefused};
@@ -66,7 +69,7 @@ pub(crate) use workload_identity::google_audiences;
 /// The annotation of the CRD by which a newer one is known.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// Goes up with every change of the CRD.
-pub(crate) const CRD_REVISION: u32 = 22;
+pub(crate) const CRD_REVISION: u32 = 23;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]
@@ -104,7 +107,7 @@ pub fn specs() -> [Value; 3] {
 }
 
 /// What the operator notes down while it reads is no part of an object.
-fn is_not_written(_: &[String]) -> bool {
+fn is_not_written<T>(_: &T) -> bool {
     true
 }
 

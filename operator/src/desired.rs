@@ -10,8 +10,8 @@ use k8s_openapi::{
 use crate::{
     api::{
         ClientService, Defragmentation, EtcdOptions, IssuerReference, Maintenance,
-        NetworkPolicyOptions, PeerConnections, PodMetadata, PodTemplate, RetentionPolicy, Store,
-        TlsMode,
+        NetworkPolicyOptions, PeerConnections, PodMetadata, PodTemplate, RetentionPolicy,
+        SecretReference, Store, TlsMode,
     },
     defaults::Defaults,
     identity::Identity,
@@ -141,6 +141,10 @@ pub struct RestoreSource {
     pub exact: bool,
     /// Whether the log before the backup is to be proven with it.
     pub through_log: bool,
+    /// Whether it is known to be encrypted, or a part of the way to it may be.
+    pub is_encrypted: bool,
+    /// The Secret with keys for what is.
+    pub keys: Option<SecretReference>,
 }
 
 /// How clients are served over TLS.

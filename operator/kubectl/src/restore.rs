@@ -5,6 +5,7 @@
 
 use operator::{
     EtcdCluster,
+    agent::WANTS_IDENTITY,
     api::{BackupPhase, EtcdBackup},
     identity::RESTORE_ANNOTATION,
     moment::{Moment, NoMoment},
@@ -25,7 +26,7 @@ pub async fn restore(
     let cluster = session.cluster(name).await?;
     let to = match backup.strip_prefix('@') {
         Some(moment) => to_moment(&cluster, moment)?,
-        None => to_backup(session, name, backup).await?,
+        None => to_backup(session, &cluster, backup).await?,
     };
     if cluster.is_paused() {
         let resume = session.command("resume", name);
@@ -57,13 +58,22 @@ fn to_moment(cluster: &EtcdCluster, moment: &str) -> Result<String, Failed> {
         let why = "only some moments are in the store, since spec.backup.continuous is not set: name an EtcdBackup";
         return Err(Failed::Refused(why.to_owned()));
     }
+    let options = cluster.spec.backup.as_ref();
+    if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
+        let why = format!("what is stored {WANTS_IDENTITY} spec.backup.identitySecretRef");
+        return Err(Failed::Refused(why));
+    }
     Ok(match moment {
         Moment::Revision(revision) => format!(" goes back to revision {revision}"),
         Moment::Time(time) => format!(" goes back to {time}"),
     })
 }
 
-async fn to_backup(session: &Session, name: &str, backup: &str) -> Result<String, Failed> {
+async fn to_backup(
+    session: &Session,
+    cluster: &EtcdCluster,
+    backup: &str,
+) -> Result<String, Failed> {
     let backups = session.api::<EtcdBackup>();
     let found = backups.get_opt(backup).await;
     let found = found.map_err(asking(format!("read EtcdBackup {backup}")))?;
@@ -75,11 +85,16 @@ async fn to_backup(session: &Session, name: &str, backup: &str) -> Result<String
     })?;
     let of = &found.spec.cluster_ref.name;
     let other = format!(" gets the data of ANOTHER cluster, {of}, and");
-    let other = if of == name { "" } else { &other };
+    let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
         let why = format!("EtcdBackup {backup} is not complete ({phase}) {why}");
+        return Err(Failed::Refused(why));
+    }
+    let options = cluster.spec.backup.as_ref();
+    if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {
+        let why = format!("EtcdBackup {backup} {WANTS_IDENTITY} spec.backup.identitySecretRef");
         return Err(Failed::Refused(why));
     }
     let made = status.completed.map(|it| it.0.to_string()).unwrap_or_default();

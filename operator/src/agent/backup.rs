@@ -9,26 +9,27 @@
 
 use std::sync::Arc;
 
-use futures::TryStreamExt;
 use jiff::SignedDuration;
-use object_store::{ObjectStore, ObjectStoreExt, PutPayload, path::Path};
+use object_store::{ObjectStore, path::Path};
 use tracing::info;
 
 use super::{
-    AgentContext, BackupJob, Done, LATEST, Manifest, NO_WAY, SNAPSHOT, StoreFailed,
+    AgentContext, BackupJob, Done, Manifest, NO_WAY, SNAPSHOT, StoreFailed,
     fetch::FetchFailed,
-    find::{Wanted, find},
     log::History,
-    manifest::{DATABASE, FORMAT, MANIFEST, beside, stem},
+    manifest::{DATABASE, FORMAT, PACKED_FORMAT, ending, shortened, stem},
+    packing::{Packer, Recipients},
     prune::prune,
     snapshot::{self, Checked, SnapshotFailed},
     store::open,
     stored::{Stored, Unknown, by_uid, list, named},
+    upload::{note_down, upload},
+    way_back,
 };
 use crate::{
+    api::RecipientsRefused,
     database::{Database, KeyHash, Summary, Unreadable, hash},
     etcd::{CallFailed, MemberClient, MemberReport},
-    moment::Moment,
     tls::TlsFailed,
 };
 
@@ -56,6 +57,9 @@ pub enum BackupFailed {
         "this EtcdBackup is a copy: it has data of before this cluster, is not made anew, and is not in the store as a backup of {0}. Its data may be where the copy is from: restore it with the store, prefix, namespace and name of the cluster that it was made of, in spec.bootstrap.restore of a new cluster"
     )]
     NotFound(String),
+    /// It is not known for whom to encrypt.
+    #[error(transparent)]
+    Recipients(#[from] RecipientsRefused),
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsFailed),
@@ -83,7 +87,13 @@ pub enum BackupFailed {
     },
     /// Whoever stops for the moment that he wants back would not get it.
     #[error("this backup is complete, and {NO_WAY} {0}")]
-    NoWay(Moment, #[source] Box<FetchFailed>),
+    NoWay(String, #[source] Box<FetchFailed>),
+    /// The same for want of a key, whatever has become of this backup.
+    #[error("without its key, {NO_WAY} {0}")]
+    NoKey(String, #[source] Box<FetchFailed>),
+    /// There is no memory for it.
+    #[error("failed to pack the snapshot")]
+    Packing(#[from] std::io::Error),
     /// The store did not take it.
     #[error("failed to store {0}")]
     Upload(String, #[source] object_store::Error),
@@ -100,27 +110,17 @@ pub enum BackupFailed {
 }
 
 pub(super) async fn backup(job: &BackupJob, context: &AgentContext) -> Result<Done, BackupFailed> {
+    let packer = Packer::new(job.compress, Recipients::read(&job.recipients)?.as_ref())?;
     let store = open(&job.store, &job.cluster.folder(job.store.prefix()), context).await?;
-    let done = make(job, context, &store).await?;
-    if let Some(to) = job.leads_to {
-        let wanted = Wanted {
-            from: LATEST,
-            by_name: false,
-            to: Some(to),
-            prefix: job.store.prefix(),
-            reader: done.backup.etcd_version.parse().ok(),
-            through_log: false,
-        };
-        let way = find(&store, &wanted, &job.cluster).await;
-        way.map_err(|why| BackupFailed::NoWay(to, why.into()))?;
-    }
-    Ok(done)
+    let made = make(job, context, &store, packer).await;
+    way_back::check(job, context, &store, made).await
 }
 
 async fn make(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
+    packer: Packer,
 ) -> Result<Done, BackupFailed> {
     let staging = (context.folder)(&job.staging).map_err(StoreFailed::Unusable)?;
     let dialled = match context.tls()? {
@@ -152,7 +152,7 @@ async fn make(
     }
     let manifest = manifest(job, report, content, checked);
     info!(size = manifest.size, path = manifest.path, "uploading");
-    upload(&staging, &file, store, &manifest).await?;
+    upload(&staging, &file, packer, store, &manifest).await?;
     note_down(store, &manifest).await?;
     let done = Done { backup: manifest, pruned: Vec::new() };
     Ok(match &job.keep {
@@ -267,8 +267,9 @@ fn manifest(
     let history = |recoveries| History { cluster: member.cluster_id, recoveries };
     let folder = job.cluster.folder(job.store.prefix());
     let stem = stem(job.time, content.keys.revision, &job.name);
+    let ending = ending(job.compress, &job.recipients);
     Manifest {
-        format: FORMAT,
+        format: if ending == DATABASE { FORMAT } else { PACKED_FORMAT },
         name: job.name.clone(),
         cluster: job.cluster.to_string(),
         time: job.time,
@@ -281,48 +282,10 @@ fn manifest(
         etcd_version: member.version,
         authentication: Some(content.authentication),
         history: job.recoveries.map(|it| history(it).to_string()),
-        path: folder.join(format!("{stem}{DATABASE}")).to_string(),
+        path: folder.join(format!("{stem}{ending}")).to_string(),
+        compressed: job.compress,
+        recipients: job.recipients.iter().map(|it| shortened(it)).collect(),
     }
-}
-
-async fn upload(
-    staging: &Arc<dyn ObjectStore>,
-    file: &Path,
-    store: &Arc<dyn ObjectStore>,
-    manifest: &Manifest,
-) -> Result<(), BackupFailed> {
-    let failed = |error| BackupFailed::Upload(manifest.path.clone(), error);
-    let path = place(manifest)?;
-    let mut writer = snapshot::writer(store, &path, manifest.size);
-    let copied = async {
-        let mut pieces = staging.get(file).await?.into_stream();
-        while let Some(piece) = pieces.try_next().await? {
-            writer.put(piece).await?;
-        }
-        Ok(())
-    };
-    let copied = copied.await.map_err(failed);
-    snapshot::close(writer, copied).await.map_err(failed)??;
-    let found = store.head(&path).await.map_err(failed)?.size;
-    if found != manifest.size {
-        return Err(BackupFailed::Cut { path: manifest.path.clone(), found, sent: manifest.size });
-    }
-    Ok(())
-}
-
-/// It is a path already: what has to be escaped in it is.
-fn place(manifest: &Manifest) -> Result<Path, BackupFailed> {
-    let path = Path::parse(&manifest.path);
-    path.map_err(|error| BackupFailed::Upload(manifest.path.clone(), error.into()))
-}
-
-/// From now on it is a backup.
-async fn note_down(store: &Arc<dyn ObjectStore>, manifest: &Manifest) -> Result<(), BackupFailed> {
-    let path = beside(&place(manifest)?, DATABASE, MANIFEST);
-    let text = serde_json::to_vec_pretty(manifest).unwrap_or_default();
-    let stored = store.put(&path, PutPayload::from(text)).await;
-    stored.map_err(|error| BackupFailed::Upload(path.to_string(), error))?;
-    Ok(())
 }
 
 #[cfg(test)]
@@ -361,6 +324,11 @@ mod tests {
             spare: None,
             recoveries: None,
             leads_to: None,
+            opens: None,
+            opens_of: None,
+            identities: Vec::new(),
+            compress: false,
+            recipients: Vec::new(),
             log_hours: None,
             staging: String::new(),
         }

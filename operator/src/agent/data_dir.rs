@@ -16,6 +16,7 @@ use super::{
     AgentContext, COPIED, CopyJob, Done, FetchJob, Manifest, StoreFailed,
     fetch::{FETCHED, FetchFailed, copy as copy_file},
     manifest::FORMAT,
+    packing::Identities,
     plain::{Found, Unfit, examine, nearest, paths},
     snapshot,
     store::open,
@@ -43,7 +44,15 @@ pub(super) async fn copy(job: &CopyJob, context: &AgentContext) -> Result<Done, 
     for file in &files {
         let below = file.location.prefix_match(&folder).into_iter().flatten();
         let to: Path = [COPIED.into()].into_iter().chain(below).collect();
-        copy_file(&store, &file.location, &staging, to.as_ref(), |_| Ok(())).await?;
+        copy_file(
+            &store,
+            &file.location,
+            &Identities::default(),
+            &staging,
+            to.as_ref(),
+            |_| Ok(()),
+        )
+        .await?;
     }
     if list(&store, &folder).await? != files {
         return Err(Unfit::InUse(folder.to_string()).into());

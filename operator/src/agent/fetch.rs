@@ -17,7 +17,7 @@ use super::{
     AgentContext, Done, FetchJob, Manifest, Name, SNAPSHOT, StoreFailed, data_dir,
     find::{Found, Nearest, Wanted, find},
     log::{LOG, Unreadable, replay},
-    patience,
+    packing::{Identities, KeysUnreadable, Locked, UnpackFailed, decrypted, pieces, unpacked},
     plain::{self, Unfit},
     snapshot::{self, Check, Checked, SnapshotFailed},
     store::open,
@@ -42,6 +42,15 @@ pub enum FetchFailed {
     /// It does not answer, or refuses.
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
+    /// The secret keys cannot be looked at.
+    #[error(transparent)]
+    Keys(#[from] KeysUnreadable),
+    /// None of them fits.
+    #[error("failed to open {0}")]
+    Encrypted(String, #[source] Locked),
+    /// A file is not as it was packed.
+    #[error("failed to unpack {0}")]
+    Unpack(String, #[source] UnpackFailed),
     /// There is no such backup.
     #[error("there is no backup {name} of {cluster} in the store{}", told(.others))]
     NotFound {
@@ -126,6 +135,23 @@ pub enum FetchFailed {
     Write(String, #[source] object_store::Error),
 }
 
+impl FetchFailed {
+    pub(super) fn unpacking(file: &Path, why: UnpackFailed) -> Self {
+        match why {
+            UnpackFailed::Store(error) => Self::Read(file.to_string(), error),
+            UnpackFailed::Locked(why) => Self::Encrypted(file.to_string(), why),
+            why => Self::Unpack(file.to_string(), why),
+        }
+    }
+
+    /// The same, with the keys that would do.
+    pub(super) fn of_backup(self, backup: &Manifest) -> Self {
+        let Self::Encrypted(_, why) = self else { return self };
+        let keys = backup.recipients.join(" or ");
+        Self::Encrypted(format!("backup {} (for {keys})", backup.name), why)
+    }
+}
+
 /// What is said of a backup with users, for a cluster whose clients have no certificates.
 pub(crate) const WANTS_CERTIFICATES: &str = "has etcd's authentication on, and nobody could log in: set spec.tls, so that clients have certificates";
 
@@ -198,7 +224,8 @@ async fn of_cluster(
     let store = open(&job.store, &cluster.folder(job.store.prefix()), context).await?;
     let FetchJob { from, by_name, to, .. } = job;
     let (prefix, reader, through_log) = (job.store.prefix(), Some(job.version), job.through_log);
-    let wanted = Wanted { from, by_name: *by_name, to: *to, prefix, reader, through_log };
+    let keys = &Identities::read(&job.identities, &*context.folder).await?;
+    let wanted = Wanted { from, by_name: *by_name, to: *to, prefix, reader, through_log, keys };
     let Found { stored, log, to, compact } = find(&store, &wanted, cluster).await?;
     let (backup, edit) = (&stored.manifest, Edit { to, begin_at: job.begin_at, compact });
     let readable = job.version.reads_backup_of(&backup.etcd_version);
@@ -217,22 +244,24 @@ async fn of_cluster(
     };
     let is_changed = edit != Edit::default();
     let name = if is_changed { FETCHED } else { SNAPSHOT };
-    copy(&store, &stored.database(), staging, name, is_as_stored).await?;
+    let copied = copy(&store, &stored.database(), keys, staging, name, is_as_stored).await;
+    copied.map_err(|why| why.of_backup(backup))?;
     if is_changed {
-        let log = bring_log(&store, log, staging).await?;
+        let log = bring_log(&store, log, keys, staging).await?;
         change(staging, edit, &backup.name, Some((backup.revision, &log))).await?;
     }
     Ok(stored.manifest)
 }
 
 /// Files of a log that are fetched side by side, and how much of each is in memory.
-const AT_ONCE: usize = 8;
+pub(super) const AT_ONCE: usize = 8;
 const PART: usize = 1 << 20;
 
-/// Has files of a log in the staging folder: they are read twice.
+/// Has files of a log in the staging folder, decrypted: they are read twice.
 async fn bring_log(
     store: &Arc<dyn ObjectStore>,
     files: Vec<Path>,
+    keys: &Identities,
     staging: &Arc<dyn ObjectStore>,
 ) -> Result<Vec<Path>, FetchFailed> {
     if !files.is_empty() {
@@ -243,8 +272,8 @@ async fn bring_log(
         let written = |error| FetchFailed::Write(to.to_string(), error);
         let mut writer = BufWriter::with_capacity(Arc::clone(staging), to.clone(), PART);
         let copied = async {
-            let mut pieces = patience::read(store, &from);
-            let read = |error| FetchFailed::Read(from.to_string(), error);
+            let read = |why| FetchFailed::unpacking(&from, why);
+            let mut pieces = decrypted(pieces(store, &from), keys).await.map_err(read)?;
             while let Some(piece) = pieces.try_next().await.map_err(read)? {
                 writer.put(piece).await.map_err(written)?;
             }
@@ -289,10 +318,11 @@ async fn clear(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Result<(), Fetc
     cleared.await.map_err(failed)
 }
 
-/// Copies a file into the staging folder as `name`, if `judge` accepts what its checksum says.
+/// Unpacks a file into the staging folder as `name`, if `judge` accepts what its checksum says.
 pub(super) async fn copy<T>(
     store: &Arc<dyn ObjectStore>,
     from: &Path,
+    keys: &Identities,
     staging: &Arc<dyn ObjectStore>,
     name: &str,
     judge: impl FnOnce(Result<Checked, SnapshotFailed>) -> Result<T, FetchFailed>,
@@ -300,9 +330,9 @@ pub(super) async fn copy<T>(
     let written = |error| FetchFailed::Write(name.to_owned(), error);
     let mut writer = snapshot::writer(staging, &Path::from(name), 0);
     let copied = async {
-        let mut pieces = patience::read(store, from);
+        let read = |why| FetchFailed::unpacking(from, why);
+        let mut pieces = unpacked(pieces(store, from), keys).await.map_err(read)?;
         let mut check = Check::default();
-        let read = |error| FetchFailed::Read(from.to_string(), error);
         while let Some(piece) = pieces.try_next().await.map_err(read)? {
             check.see(&piece);
             writer.put(piece).await.map_err(written)?;

@@ -7,14 +7,15 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, path::Path};
 
 use super::{
     LATEST, Name,
-    fetch::FetchFailed,
-    log::{Chain, File, History, Line, Span, chain, lines},
+    fetch::{AT_ONCE, FetchFailed},
+    log::{Chain, File, History, Line, Outline, Span, chain, lines},
+    packing::{Identities, decrypted, pieces},
     stored::{OfCluster, Stored, Unknown, by_uid, named, read, read_sound},
 };
 use crate::{moment::Moment, version::EtcdVersion};
@@ -26,7 +27,7 @@ const NOTED_WITHIN: SignedDuration = SignedDuration::from_mins(6);
 const TOLD: usize = 5;
 
 /// What is asked for.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct Wanted<'a> {
     /// Name of a backup, or `latest`.
     pub(super) from: &'a str,
@@ -40,6 +41,8 @@ pub(super) struct Wanted<'a> {
     pub(super) reader: Option<EtcdVersion>,
     /// Whether the log before the backup is to be proven with it.
     pub(super) through_log: bool,
+    /// Times stand inside of the files of the log.
+    pub(super) keys: &'a Identities,
 }
 
 impl Wanted<'_> {
@@ -58,6 +61,27 @@ pub(super) struct Found {
     pub(super) to: Option<i64>,
     /// The revision up to which the one that is proven has no history.
     pub(super) compact: Option<i64>,
+}
+
+impl Found {
+    /// Whether there is a key for each of its files. Only their beginnings are read.
+    pub(super) async fn try_keys(
+        &self,
+        store: &Arc<dyn ObjectStore>,
+        keys: &Identities,
+    ) -> Result<(), FetchFailed> {
+        let open = async |file: Path| {
+            let opened = decrypted(pieces(store, &file), keys).await;
+            opened.map(drop).map_err(|why| FetchFailed::unpacking(&file, why))
+        };
+        let backup = &self.stored.manifest;
+        if !backup.recipients.is_empty() {
+            open(self.stored.database()).await.map_err(|why| why.of_backup(backup))?;
+        }
+        let log: Vec<Path> =
+            self.log.iter().filter(|it| Outline::read(it).is_some()).cloned().collect();
+        stream::iter(log).map(open).buffered(AT_ONCE).try_collect().await
+    }
 }
 
 impl From<Stored> for Found {
@@ -142,7 +166,8 @@ async fn of_one(
     let to = match wanted.to {
         Some(Moment::Revision(to)) => to,
         Some(Moment::Time(time)) => {
-            let known = revision_at(store, &backups, &files.log, time, nearest).await?;
+            let known =
+                revision_at(store, wanted.keys, &backups, &files.log, time, nearest).await?;
             let Some((history, to)) = known else {
                 return Ok(Vec::new());
             };
@@ -183,12 +208,16 @@ async fn way_to(
             continue;
         }
         let Chain { files, last } = chain(log_of(&stored, &files.log), it.revision, of.revision);
-        return Ok((last == of.revision).then(|| Found {
-            log: names(files),
-            to: Some(last),
-            compact: Some(of.compact_revision),
-            stored,
-        }));
+        if last != of.revision {
+            return Ok(None);
+        }
+        let way =
+            Found { log: names(files), to: Some(last), compact: Some(of.compact_revision), stored };
+        // A key that was given up since says nothing against this backup.
+        let is_of_other_keys = way.stored.manifest.recipients != of.recipients;
+        let is_locked = is_of_other_keys
+            && matches!(way.try_keys(store, wanted.keys).await, Err(FetchFailed::Encrypted(..)));
+        return Ok((!is_locked).then_some(way));
     }
     Ok(None)
 }
@@ -289,6 +318,7 @@ fn with_revision(
 /// The last revision of which it is known that it was there at a time, and in which life of the cluster.
 async fn revision_at(
     store: &Arc<dyn ObjectStore>,
+    keys: &Identities,
     backups: &[Stored],
     log: &Log,
     time: Timestamp,
@@ -310,7 +340,7 @@ async fn revision_at(
     let mut end = None;
     // Names of files tell whole seconds, so the one before may end a moment later than its name says.
     for (span, file) in &files[next.saturating_sub(2)..files.len().min(next + 1)] {
-        let Some(known) = known_at(store, span, file, time).await? else {
+        let Some(known) = known_at(store, keys, span, file, time).await? else {
             let before = found.map(|(_, revision)| revision);
             let is_behind_gap = end.is_some_and(|end| before == Some(end) && span.first > end + 1);
             if is_behind_gap || found.is_none() {
@@ -333,12 +363,15 @@ async fn revision_at(
 /// The last revision in a file, or that before it, that was there at a time for certain, and when that was noted.
 async fn known_at(
     store: &Arc<dyn ObjectStore>,
+    keys: &Identities,
     span: &Span,
     file: &Path,
     time: Timestamp,
 ) -> Result<Option<(Timestamp, i64)>, FetchFailed> {
     let unreadable = |why| FetchFailed::Log(file.to_string(), why);
-    let (mut lines, mut last, mut known) = (lines(store, file), span.first - 1, None);
+    let opened = decrypted(pieces(store, file), keys).await;
+    let opened = opened.map_err(|why| FetchFailed::unpacking(file, why))?;
+    let (mut lines, mut last, mut known) = (lines(opened), span.first - 1, None);
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         match line {
             Line::Write(write) => last = write.kv.mod_revision,

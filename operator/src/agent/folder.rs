@@ -87,7 +87,7 @@ fn is_left_behind(file: &DirEntry, now: SystemTime) -> bool {
     let is_unfinished = name.to_str().and_then(|it| it.rsplit_once('#'));
     let is_unfinished = is_unfinished.is_some_and(|(name, number)| {
         let is_number = !number.is_empty() && number.bytes().all(|it| it.is_ascii_digit());
-        is_number && [".db", ".json", ".zst"].iter().any(|it| name.ends_with(it))
+        is_number && [".db", ".json", ".zst", ".age"].iter().any(|it| name.ends_with(it))
     });
     let changed = || file.metadata().and_then(|it| it.modified()).ok();
     let age = || now.duration_since(changed()?).ok();

@@ -1,6 +1,6 @@
 //! What is written down of a backup, and how files in a store are named.
 //!
-//! Owns: format 1 of the manifest, and the layout `NAMESPACE/NAME/UID/TIME-REVISION-ID.{db,json}`.
+//! Owns: the formats of the manifest, and the layout `NAMESPACE/NAME/UID/TIME-REVISION-ID.{db[.zst][.age],json}`.
 //! Always holds: a backup exists when its manifest does, which is written last and deleted first. Both files lie in one
 //! folder, so each is found from the other. Names of one cluster sort by time. A path is the text that the user wrote.
 
@@ -13,8 +13,10 @@ use sha2::{Digest, Sha256};
 
 use crate::hex;
 
-/// The format that this release writes.
+/// The format of a backup whose snapshot is stored as it is. Every release reads it.
 pub(super) const FORMAT: u32 = 1;
+/// That of one which is compressed or encrypted, and the latest that this release reads.
+pub(super) const PACKED_FORMAT: u32 = 2;
 
 /// What is known of a backup without reading it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -37,7 +39,7 @@ pub struct Manifest {
     pub compact_revision: i64,
     /// etcd's own hash (`HashKV`) of all keys at `revision`.
     pub hash: u32,
-    /// Bytes of the snapshot.
+    /// Bytes of the snapshot, as etcd has sent it.
     pub size: u64,
     /// SHA-256 of the snapshot without the 32 bytes at its end, which say the same.
     pub sha256: String,
@@ -51,6 +53,42 @@ pub struct Manifest {
     pub history: Option<String>,
     /// Path of the snapshot in the store.
     pub path: String,
+    /// Whether the snapshot is compressed with zstd.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compressed: bool,
+    /// The public keys for which it is encrypted; of a post-quantum one, the beginning.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recipients: Vec<String>,
+}
+
+/// The endings of snapshots: as they are, compressed, encrypted, and both.
+const ENDINGS: [&str; 4] = [DATABASE, ".db.zst", ".db.age", ".db.zst.age"];
+
+/// The ending of a snapshot that is packed like this.
+pub(super) fn ending(compressed: bool, recipients: &[String]) -> &'static str {
+    ENDINGS[usize::from(compressed) + 2 * usize::from(!recipients.is_empty())]
+}
+
+/// Where the manifest of a snapshot belongs; None for a file that is no snapshot.
+pub(super) fn manifest_of(file: &Path) -> Option<Path> {
+    let ending = ENDINGS.into_iter().find(|it| file.as_ref().ends_with(it))?;
+    Some(beside(file, ending, MANIFEST))
+}
+
+/// A public key as a manifest has it. A post-quantum one would take half the room for last words.
+pub(super) fn shortened(recipient: &str) -> String {
+    const USUAL: usize = 62;
+    match recipient.trim().split_at_checked(USUAL) {
+        Some((beginning, rest)) if !rest.is_empty() => format!("{beginning}…"),
+        _ => recipient.trim().to_owned(),
+    }
+}
+
+impl Manifest {
+    /// The ending of its snapshot.
+    pub(super) fn ending(&self) -> &'static str {
+        ending(self.compressed, &self.recipients)
+    }
 }
 
 /// Who a cluster is, in a store.

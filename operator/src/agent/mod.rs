@@ -15,6 +15,7 @@ mod http;
 mod keep;
 mod log;
 mod manifest;
+mod packing;
 mod patience;
 mod plain;
 mod proxy;
@@ -24,6 +25,8 @@ mod snapshot;
 mod store;
 mod stored;
 mod trust;
+mod upload;
+mod way_back;
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
@@ -116,6 +119,21 @@ pub struct BackupJob {
     /// The moment to which the cluster is to go back after this: fail where the store does not lead there.
     #[arg(long)]
     pub leads_to: Option<Moment>,
+    /// Name of the backup to which the cluster is to go back after this: fail where it cannot be decrypted.
+    #[arg(long, conflicts_with = "leads_to")]
+    pub opens: Option<String>,
+    /// Whose backup that is, as NAMESPACE/NAME/UID, if not this cluster's.
+    #[arg(long, requires = "opens")]
+    pub opens_of: Option<Name>,
+    /// A file of `age-keygen`, or a folder of them, for --leads-to and --opens; may be repeated.
+    #[arg(long = "identity", value_name = "FILE")]
+    pub identities: Vec<String>,
+    /// Compress the snapshot with zstd.
+    #[arg(long)]
+    pub compress: bool,
+    /// Encrypt for this public key of `age`; may be repeated.
+    #[arg(long = "recipient", value_name = "KEY")]
+    pub recipients: Vec<String>,
     /// Hours for which every moment can be gone back to: the backup below is kept.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
@@ -148,6 +166,9 @@ pub struct FollowJob {
     /// Hours for which every moment can be gone back to; for good when left out.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
+    /// Encrypt for this public key of `age`; may be repeated.
+    #[arg(long = "recipient", value_name = "KEY")]
+    pub recipients: Vec<String>,
     /// Where to serve /readyz and /metrics, for example [::]:8080; nowhere when left out.
     #[arg(long)]
     pub http_address: Option<SocketAddr>,
@@ -189,6 +210,9 @@ pub struct FetchJob {
     /// earlier cluster are told to read anew. Revisions stay as they are when left out.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub begin_at: Option<i64>,
+    /// A file of `age-keygen`, or a folder of them, for what is encrypted; may be repeated.
+    #[arg(long = "identity", value_name = "FILE")]
+    pub identities: Vec<String>,
     /// Whether clients of the new cluster have certificates.
     #[arg(long)]
     pub certificates: bool,
@@ -212,8 +236,11 @@ pub struct FetchJob {
     pub backed_up: Vec<String>,
 }
 
-/// What is told of a moment that the store does not lead to: to go on without a backup would not help.
+/// What is told of a moment or a backup that the store does not lead to: to go on without a backup would not help.
 pub(crate) const NO_WAY: &str = "nothing leads to";
+
+/// What is told of an EtcdBackup for which nobody has named a key.
+pub const WANTS_IDENTITY: &str = "is encrypted, and no key is named: put the file of `age-keygen` into a Secret, and name that in";
 
 /// What is told where neither backups nor restores are possible.
 pub(crate) const NO_IMAGE: &str =
@@ -223,6 +250,8 @@ pub(crate) const NO_IMAGE: &str =
 pub const STAGING: &str = "/staging";
 /// Where the volume of a store is mounted.
 pub const STORE_MOUNT: &str = "/backups";
+/// Where the Secret with secret keys is mounted.
+pub const KEYS_MOUNT: &str = "/keys";
 /// Name of the snapshot in the staging folder.
 pub const SNAPSHOT: &str = "snapshot.db";
 /// Name of the data dir in the staging folder that was copied there.

@@ -15,6 +15,7 @@ use super::{
     AgentContext, FetchJob, Manifest,
     fetch::{FETCHED, FetchFailed, change, copy},
     manifest::FORMAT,
+    packing::Identities,
     snapshot::{self, Checked, SnapshotFailed},
     store::open,
 };
@@ -83,10 +84,10 @@ fn beside(names: &[String]) -> String {
 /// Names that are told where the right one is not there.
 const TOLD: usize = 5;
 
-/// How files begin that are packed.
+/// How files begin that are packed otherwise than with zstd and age.
 const PACKED: [(&[u8], &str); 6] = [
     (b"\x1f\x8b", "gzip"),
-    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"-----BEG", "ASCII armor"),
     (b"\xfd7zXZ", "xz"),
     (b"BZh", "bzip2"),
     (b"PK\x03\x04", "zip"),
@@ -108,7 +109,8 @@ pub(super) async fn fetch(
     info!(file = %found.location, bytes = found.size, "fetching");
     let begins = beginning(&store, &found).await?;
     let path = &found.location;
-    let checked = copy(&store, path, staging, FETCHED, |it| checksum(it, path)).await?;
+    let keys = Identities::read(&job.identities, &*context.folder).await?;
+    let checked = copy(&store, path, &keys, staging, FETCHED, |it| checksum(it, path)).await?;
     if checked.is_none() && begins != beginning(&store, &found).await? {
         return Err(Unfit::InUse(found.location.to_string()).into());
     }
@@ -159,6 +161,8 @@ pub(super) async fn examine(
         authentication: Some(summary.authentication),
         history: None,
         path,
+        compressed: false,
+        recipients: Vec::new(),
     };
     if let Err(why) = job.version.reads_backup_of(&backup.etcd_version) {
         let EtcdVersion { major, minor, .. } = why.made;

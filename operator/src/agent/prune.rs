@@ -17,7 +17,7 @@ use tracing::warn;
 use super::{
     BackupJob, Done, keep,
     log::{History, chain},
-    manifest::{DATABASE, MANIFEST, beside},
+    manifest::{MANIFEST, manifest_of},
     stored::{Stored, Unknown, listed, logs, read_sound},
 };
 use crate::api::Keep;
@@ -151,10 +151,8 @@ fn unfinished(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
         let modified = Timestamp::from_second(file.last_modified.timestamp());
         modified.is_ok_and(|it| now.duration_since(it) > UNFINISHED)
     };
-    let is_alone = |file: &&ObjectMeta| {
-        file.location.as_ref().ends_with(DATABASE)
-            && !paths.contains(&beside(&file.location, DATABASE, MANIFEST))
-    };
+    let is_alone =
+        |file: &&ObjectMeta| manifest_of(&file.location).is_some_and(|it| !paths.contains(&it));
     let found = files.iter().filter(is_alone).filter(|it| is_old(it));
     found.map(|it| it.location.clone()).collect()
 }
@@ -169,6 +167,20 @@ mod tests {
 
     fn at(hour: u32) -> Timestamp {
         format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")
+    }
+
+    #[test]
+    fn a_snapshot_without_a_manifest_goes_however_it_is_packed() {
+        let alone = ["a.db", "b.db.zst", "c.db.age", "d.db.zst.age"];
+        let names = alone.into_iter().chain(["e.db.zst.age", "e.json", "log/1-0/f.jsonl.zst.age"]);
+        let file = |name: &str| ObjectMeta {
+            location: name.into(),
+            last_modified: Default::default(),
+            size: 1,
+            e_tag: None,
+            version: None,
+        };
+        assert_eq!(unfinished(&names.map(file).collect::<Vec<_>>(), at(1)), alone.map(Path::from));
     }
 
     #[tokio::test]

@@ -12,7 +12,7 @@ use tracing::warn;
 use super::{
     Manifest, Name,
     log::{File, History, Span},
-    manifest::{DATABASE, FORMAT, MANIFEST, beside, may_be_of},
+    manifest::{MANIFEST, PACKED_FORMAT, beside, may_be_of},
     store::is_refused,
 };
 
@@ -32,7 +32,7 @@ pub enum Unknown {
     Damaged(String, #[source] serde_json::Error),
     /// A later release has made it.
     #[error(
-        "backup {name} has format {format}, and this release reads {FORMAT}: use a newer operator"
+        "backup {name} has format {format}, and this release reads {PACKED_FORMAT}: use a newer operator"
     )]
     Format {
         /// Its name.
@@ -54,7 +54,7 @@ pub struct Stored {
 impl Stored {
     /// Its snapshot: beside the manifest, whatever path that names.
     pub(super) fn database(&self) -> Path {
-        beside(&self.file, MANIFEST, DATABASE)
+        beside(&self.file, MANIFEST, self.manifest.ending())
     }
 }
 
@@ -170,13 +170,13 @@ pub(super) async fn read(store: &Arc<dyn ObjectStore>, file: &Path) -> Result<St
     let format = serde_json::from_slice::<serde_json::Value>(&text).unwrap_or_default()["format"]
         .as_u64()
         .and_then(|it| u32::try_from(it).ok());
-    if let Some(format) = format.filter(|it| *it > FORMAT) {
+    if let Some(format) = format.filter(|it| *it > PACKED_FORMAT) {
         let name = file.to_string();
         return Err(Unknown::Format { name, format });
     }
     let manifest: Manifest =
         serde_json::from_slice(&text).map_err(|error| Unknown::Damaged(file.to_string(), error))?;
-    let path = beside(file, MANIFEST, DATABASE).to_string();
+    let path = beside(file, MANIFEST, manifest.ending()).to_string();
     Ok(Stored {
         // Earlier releases wrote down another one than that where it is.
         manifest: Manifest { path, ..manifest },

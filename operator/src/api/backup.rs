@@ -17,7 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::{
-    definition,
+    ENCRYPTED, definition,
     input::{Input, schema_of_spec},
     schema,
     store::Store,
@@ -119,7 +119,7 @@ pub struct EtcdBackupStatus {
     /// Hash of all keys at that revision, as `etcdctl endpoint hashkv` prints it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<u32>,
-    /// Size of the snapshot in bytes.
+    /// Size of the snapshot in bytes, before it is compressed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<i64>,
     /// SHA-256 of the database.
@@ -135,6 +135,14 @@ pub struct EtcdBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub completed: Option<Time>,
+}
+
+impl EtcdBackupStatus {
+    /// Whether it takes a secret key to read the backup.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        self.location.as_ref().is_some_and(|it| it.ends_with(ENCRYPTED))
+    }
 }
 
 /// The annotation of an EtcdBackup that is complete, with the time at which it was asked for. Who copies the object, copies

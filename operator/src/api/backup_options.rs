@@ -7,7 +7,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Store;
+use super::{Encryption, SecretReference, Store};
 
 /// Backups of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
@@ -37,6 +37,25 @@ pub struct BackupOptions {
     /// after the latest backup is in none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuous: Option<Continuous>,
+    /// How full backups are compressed. Left out, they are not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression: Option<Compression>,
+    /// Encrypt all backups of the cluster and its log for keys of your own, whichever store they go to. Left out, whoever
+    /// reads the store reads the data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+    /// A Secret with files of `age-keygen`, for drills and restores of what is encrypted. Backups are made without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity_secret_ref: Option<SecretReference>,
+}
+
+/// How full backups are compressed. Left out, they are not.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compression {
+    /// As `.db.zst`.
+    Zstd,
+    /// They are stored as etcd sends them.
+    Disabled,
 }
 
 /// How every write is stored.

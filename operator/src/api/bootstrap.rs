@@ -5,7 +5,7 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Store, schema};
+use super::{SecretReference, Store, schema};
 use crate::moment::Moment;
 
 /// With what a new cluster begins.
@@ -64,6 +64,9 @@ pub struct Restore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::number_or_text")]
     pub to: Option<serde_json::Value>,
+    /// A Secret with files of `age-keygen`, where the backup is encrypted. Defaults to `spec.backup.identitySecretRef`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity_secret_ref: Option<SecretReference>,
 }
 
 impl Default for Restore {
@@ -76,6 +79,7 @@ impl Default for Restore {
             data_dir: None,
             from: latest(),
             to: None,
+            identity_secret_ref: None,
         }
     }
 }

@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::{
     BackupOptions, Bootstrap, ClientService, Defragmentation, EtcdClusterStatus, EtcdOptions,
     Maintenance, NetworkPolicyOptions, PodTemplate, Storage, TlsOptions,
+    encryption::{hide_secret_keys, mentions_encryption},
     input::{Input, schema_of_spec},
     schema,
 };
@@ -146,13 +147,21 @@ pub struct EtcdClusterSpec {
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
     pub(crate) refused: Vec<String>,
+
+    /// Whether encryption was asked for in a spec that cannot be followed. Nothing is stored then.
+    #[serde(skip_serializing_if = "super::is_not_written")]
+    #[schemars(skip)]
+    pub(crate) encryption_unclear: bool,
 }
 
 impl<'de> Deserialize<'de> for EtcdClusterSpec {
     /// Never fails for what is in a field; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| schema_of_spec(&EtcdCluster::crd()));
-        let mut input = Input::read(Value::deserialize(written)?, &SCHEMA);
+        let mut written = Value::deserialize(written)?;
+        hide_secret_keys(&mut written);
+        let wants_encryption = mentions_encryption(&written);
+        let mut input = Input::read(written, &SCHEMA);
         let version: Option<String> = input.take("version");
         let mut spec = Self {
             size: input.take("size").unwrap_or_else(default_size),
@@ -172,11 +181,13 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
             backup: input.take("backup"),
             bootstrap: input.take("bootstrap"),
             refused: Vec::new(),
+            encryption_unclear: false,
         };
         spec.refused = input.refused();
         if spec.refused.is_empty() {
             spec.refused = spec.broken();
         }
+        spec.encryption_unclear = wants_encryption && !spec.refused.is_empty();
         Ok(spec)
     }
 }

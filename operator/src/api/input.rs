@@ -313,7 +313,7 @@ fn number_in(text: &str, path: &str) -> Option<i64> {
 }
 
 /// Whether one name is the other one but for capitals, or with at most two letters wrong.
-fn is_nearly(written: &str, known: &str) -> bool {
+pub(super) fn is_nearly(written: &str, known: &str) -> bool {
     let (written, known) = (written.to_ascii_lowercase(), known.to_ascii_lowercase());
     let mut row: Vec<usize> = (0..=known.len()).collect();
     for (at, letter) in written.bytes().enumerate() {

@@ -8,9 +8,10 @@ use jiff::{Span, Timestamp};
 
 use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
-    EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, Store, TlsOptions,
+    EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, Store,
+    TlsOptions,
     flags::{discord, refusal},
-    google_audiences,
+    google_audiences, has_secret_key, recipients,
 };
 
 /// The annotation that keeps Argo CD from deleting claims.
@@ -103,6 +104,9 @@ impl Maintenance {
 impl BackupOptions {
     fn broken(&self) -> Broken {
         let mut broken = self.store.broken("spec.backup.store");
+        let keys = self.encryption.as_ref().and_then(|it| recipients(&it.recipients).err());
+        broken.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
+        broken.extend(key_for_name(self.identity_secret_ref.as_ref(), "spec.backup"));
         let age = self.max_age.as_ref();
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = age.filter(|it| !is_age(it)) {
@@ -128,6 +132,13 @@ impl BackupOptions {
     }
 }
 
+/// What is told where a key stands in place of the name of its Secret.
+fn key_for_name(secret: Option<&SecretReference>, place: &str) -> Option<String> {
+    secret.filter(|it| has_secret_key(&it.name)).map(|_| format!(
+        "{place}.identitySecretRef has a secret key, which others may have seen by now: put it into a Secret, and write the name of that"
+    ))
+}
+
 impl Bootstrap {
     fn broken(&self) -> Broken {
         match &self.join {
@@ -145,6 +156,7 @@ impl Restore {
     fn broken(&self) -> Broken {
         let place = "spec.bootstrap.restore";
         let mut broken = Broken::new();
+        broken.extend(key_for_name(self.identity_secret_ref.as_ref(), place));
         let fields = [
             self.backup_ref.is_some(),
             self.cluster.is_some(),

@@ -4,6 +4,8 @@
 //! Always holds: the pod is made first, then the status counts it; if the operator dies in between, the next one
 //! finds the pod by its name. Of a cluster, one backup is made at a time.
 
+mod arguments;
+
 use std::{
     collections::BTreeMap,
     future::Future,
@@ -34,13 +36,13 @@ use crate::{
     causes::{chain, refusal_of},
     execute::{create_agent, delete_only, write_status},
     identity::{Identity, domain_of},
-    moment::MARK,
     observe::{
         AgentPod, AgentState, BEFORE_RESTORE, CachesClosed, CachesSynced, DrillCluster, Stores,
         agent_pod, is_owned_by,
     },
     resources::{
         FIELD_MANAGER,
+        agent_keys::hand_keys,
         agent_pod::{
             BACKUP_LABEL, BackupSource, backup_pod, backup_pod_name, cluster_of_backup,
             earlier_backup_pod_name, pulled, with_room,
@@ -304,6 +306,9 @@ impl Context {
             secure_peers: false,
             volumes: None,
         };
+        let spare = self.spare(cluster, &identity).await?;
+        let way_back = arguments::way_back(backup, &self.api(&identity.namespace)).await;
+        let way_back = way_back.map_err(failed_to("read the backup that is to be restored"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupSource {
@@ -315,21 +320,15 @@ impl Context {
             template: &cluster.spec.pod_template,
             resources: &with_room(&cluster.spec.resources, size),
             tls: serves_tls(cluster).then(|| identity.tls_secret()),
-            more: [
-                keep(backup, goes_by),
-                self.spare(cluster, &identity).await?,
-                since(cluster),
-                only_found(attempt),
-                log(cluster),
-                leads_to(backup),
-            ]
-            .concat(),
+            more: [arguments::of(backup, goes_by, attempt), spare, way_back].concat(),
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
-        if backup.annotations().contains_key(BEFORE_RESTORE)
-            && let Ok(desired) = validate(cluster, &identity.domain)
-        {
-            check_image(&mut pod, &desired.image);
+        if backup.annotations().contains_key(BEFORE_RESTORE) {
+            let options = cluster.spec.backup.as_ref();
+            hand_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
+            if let Ok(desired) = validate(cluster, &identity.domain) {
+                check_image(&mut pod, &desired.image);
+            }
         }
         let pod = pulled(pod, self.pull_policy.as_deref());
         let made = create_agent(&self.api(&identity.namespace), pod, &cluster.spec.resources).await;
@@ -452,49 +451,6 @@ fn cluster_of(backup: &EtcdBackup) -> [String; 2] {
 
 fn failed_to(what: &'static str) -> impl FnOnce(kube::Error) -> Failed {
     move |error| Failed::Kubernetes(what, error)
-}
-
-/// Arguments by which the agent deletes what is not to be kept, where the backup is one of a schedule.
-fn keep(backup: &EtcdBackup, goes_by: &BackedUp<'_>) -> Vec<String> {
-    let options = goes_by.cluster.spec.backup.as_ref();
-    let prunes = goes_by.may_prune && backup.annotations().contains_key(SCHEDULED);
-    let rule = options.filter(|_| prunes).map(|it| &it.keep);
-    let rule = rule.map(|rule| ["--keep".to_owned(), json!(rule).to_string()]);
-    rule.into_iter().flatten().collect()
-}
-
-/// Backups of before are not of this cluster, whatever its name.
-fn since(cluster: &EtcdCluster) -> Vec<String> {
-    let created = cluster.creation_timestamp().map(|it| it.0.to_string());
-    let words = created.map(|created| vec!["--cluster-since".to_owned(), created]);
-    words.unwrap_or_default()
-}
-
-/// What is of before this cluster cannot be made of it.
-fn only_found(attempt: &Attempt) -> Vec<String> {
-    let word = attempt.only_found.then(|| "--only-found".to_owned());
-    word.into_iter().collect()
-}
-
-/// By what the log goes on from the backup, where every write is stored.
-fn log(cluster: &EtcdCluster) -> Vec<String> {
-    let options = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
-    let Some(continuous) = options else {
-        return Vec::new();
-    };
-    let recoveries = cluster.status.as_ref().map_or(0, |it| it.recoveries);
-    let recoveries = Some(("--recoveries", i64::from(recoveries)));
-    let hours = continuous.hours().map(|it| ("--log-hours", it));
-    let words = recoveries.into_iter().chain(hours);
-    words.flat_map(|(flag, number)| [flag.to_owned(), number.to_string()]).collect()
-}
-
-/// Nobody stops for an earlier moment before it is known to be in the store.
-fn leads_to(backup: &EtcdBackup) -> Vec<String> {
-    let before = backup.annotations().get(BEFORE_RESTORE);
-    let moment = before.and_then(|it| it.split_once('/')?.1.strip_prefix(MARK));
-    let words = moment.map(|moment| vec!["--leads-to".to_owned(), moment.to_owned()]);
-    words.unwrap_or_default()
 }
 
 /// Whether every member of a cluster is reached over TLS.

@@ -13,6 +13,7 @@ use tracing::info;
 
 use super::{Executor, create_missing};
 use crate::{
+    agent::WANTS_IDENTITY,
     api::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
         TlsMode,
@@ -52,6 +53,14 @@ impl Executor<'_> {
         let Some(backup) = named.or_else(latest) else {
             return Ok(failed(backup, NOTHING_THERE.to_owned()));
         };
+        let has_keys =
+            self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
+        if !has_keys && backup.status.as_ref().is_some_and(|it| it.is_encrypted()) {
+            let why = format!(
+                "it {WANTS_IDENTITY} spec.backup.identitySecretRef, or take spec.backup.drill out"
+            );
+            return Ok(failed(&backup.name_any(), why));
+        }
         let clusters: Api<EtcdCluster> = self.objects();
         let drill = drill_cluster(self.cluster, self.desired, observed, backup);
         let (name, backup) = (drill.name_any(), backup.name_any());
@@ -119,7 +128,7 @@ fn drill_cluster(
     }
     let class = observed.claims.values().find_map(|claim| claim.class.clone());
     spec.storage.storage_class_name = class.or(spec.storage.storage_class_name);
-    spec.backup = None;
+    let identity_secret_ref = spec.backup.take().and_then(|it| it.identity_secret_ref);
     (spec.maintenance, spec.client_service) = (None, None);
     without_labels(&mut spec.pod_template);
     let status = backup.status.as_ref();
@@ -134,7 +143,8 @@ fn drill_cluster(
         tls.dns_names.clear();
     }
     let backup = backup.name_any();
-    spec.bootstrap = Some(Bootstrap { restore: Restore::of_backup(&backup), join: None });
+    let restore = Restore { identity_secret_ref, ..Restore::of_backup(&backup) };
+    spec.bootstrap = Some(Bootstrap { restore, join: None });
     let mut drill = EtcdCluster::new(&desired.identity.drill(), spec);
     drill.metadata = ObjectMeta {
         annotations: Some([(DRILL_ANNOTATION.to_owned(), backup)].into()),

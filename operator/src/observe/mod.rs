@@ -5,6 +5,7 @@
 //! *unknown*, which is never read as *empty*.
 
 mod agents;
+mod anyway;
 mod backups;
 mod caches;
 mod connections;

@@ -10,11 +10,15 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
     AgentPod, Observed, Stores,
+    anyway::may_go_without,
     saved::{Made, has_all},
 };
 use crate::{
-    agent::{NO_IMAGE, NO_WAY, WANTS_CERTIFICATES},
-    api::{BackupOptions, BackupPhase, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, EtcdCluster},
+    agent::{NO_IMAGE, WANTS_CERTIFICATES, WANTS_IDENTITY},
+    api::{
+        BackupOptions, BackupPhase, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, EtcdCluster,
+        SecretReference,
+    },
     causes::chain,
     desired::{Desired, RestoreSource},
     identity::{DATA_MOUNT, DRILL_ANNOTATION, Identity, RESTORE_ANNOTATION, data_dir},
@@ -145,6 +149,21 @@ fn read<'a>(word: &'a str, cluster: &str) -> Option<Result<Wish<'a>, String>> {
     }
 }
 
+/// The backup with the Secret that is named at a place of the spec. Whether a moment needs one, only the store can tell.
+fn with_keys(
+    source: RestoreSource,
+    keys: Option<SecretReference>,
+    place: &str,
+) -> Result<RestoreSource, String> {
+    if source.by_name && source.is_encrypted && keys.is_none() {
+        return Err(format!(
+            "EtcdBackup {} {WANTS_IDENTITY} {place}.identitySecretRef",
+            source.backup
+        ));
+    }
+    Ok(RestoreSource { keys, ..source })
+}
+
 /// Looks for what a cluster is to begin with.
 pub struct Restores<'a> {
     /// The API server.
@@ -214,7 +233,13 @@ impl Restores<'_> {
         };
         let exact = self.is_drill();
         let to = restore.moment();
+        let keys = restore.identity_secret_ref.clone().or_else(|| self.keys());
+        let found = found.and_then(|it| with_keys(it, keys, "spec.bootstrap.restore"));
         Some(found.and_then(|source| to.map(|to| RestoreSource { exact, to, ..source })))
+    }
+
+    fn keys(&self) -> Option<SecretReference> {
+        self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
     }
 
     /// For a cluster that is there: only on the user's word.
@@ -232,7 +257,7 @@ impl Restores<'_> {
                 replaces: Some(id.to_owned()),
                 backed_up: outlived(&self.desired.identity, observed),
                 ..match wish.backup.strip_prefix(MARK) {
-                    Some(moment) => self.of_moment(moment, wish.backup)?,
+                    Some(moment) => self.of_moment(moment, wish.backup).await?,
                     None => self.of_backup(wish.backup).await?,
                 }
             };
@@ -240,11 +265,9 @@ impl Restores<'_> {
                 // Whoever answers from now on has the data of the backup.
                 return Ok((source, First::Done));
             }
+            let source = with_keys(source, self.keys(), "spec.backup")?;
             let first = self.first(&source, observed, now).await;
-            let is_lost = |message: &String| message.contains(NO_WAY);
-            let leads_nowhere =
-                matches!(&first, Ok(First::Awaited { message: Some(it), .. }) if is_lost(it));
-            if wish.anyway && !leads_nowhere {
+            if wish.anyway && may_go_without(first.as_ref().ok(), &source, observed) {
                 let unsaved = first != Ok(First::Done);
                 return Ok((RestoreSource { unsaved, ..source }, First::Done));
             }
@@ -257,7 +280,7 @@ impl Restores<'_> {
     }
 
     /// An earlier moment of this very cluster, out of the store that has all of its writes.
-    fn of_moment(&self, moment: &str, word: &str) -> Result<RestoreSource, String> {
+    async fn of_moment(&self, moment: &str, word: &str) -> Result<RestoreSource, String> {
         let to: Moment = moment.parse().map_err(|why: NoMoment| why.to_string())?;
         let store = self.cluster.spec.backup.as_ref().map(|it| it.store.clone());
         let store = store.ok_or("spec.backup.store does not say where earlier moments are")?;
@@ -266,8 +289,28 @@ impl Restores<'_> {
             cluster: self.desired.identity.full_name(),
             backup: word.to_owned(),
             to: Some(to),
+            is_encrypted: self.has_encrypted().await?,
             ..RestoreSource::default()
         })
+    }
+
+    /// Whether this cluster encrypts what it stores, or there is a sign that it did.
+    async fn has_encrypted(&self) -> Result<bool, String> {
+        let options = self.cluster.spec.backup.as_ref();
+        if options.is_some_and(|it| it.encryption.is_some() || it.identity_secret_ref.is_some()) {
+            return Ok(true);
+        }
+        let made = self.own_backups().await?;
+        Ok(made.iter().filter_map(|it| it.status.as_ref()).any(EtcdBackupStatus::is_encrypted))
+    }
+
+    /// The EtcdBackups that were made for clusters of this name, and not by hand.
+    async fn own_backups(&self) -> Result<Vec<EtcdBackup>, String> {
+        let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
+        let known = self.backups().list(&ListParams::default().labels(&label)).await;
+        Ok(known
+            .map_err(|error| format!("{UNANSWERED} list EtcdBackups: {}", chain(&error)))?
+            .items)
     }
 
     /// The backup of what is there.
@@ -278,14 +321,10 @@ impl Restores<'_> {
         now: Timestamp,
     ) -> Result<First, String> {
         let (identity, before) = (&self.desired.identity, before_restore(source));
-        let params =
-            ListParams::default().labels(&format!("app.kubernetes.io/instance={}", identity.name));
-        let known = self.backups().list(&params).await;
-        let known =
-            known.map_err(|error| format!("{UNANSWERED} list EtcdBackups: {}", chain(&error)))?;
+        let known = self.own_backups().await?;
         let is_for_this =
             |it: &&EtcdBackup| it.annotations().get(BEFORE_RESTORE).is_some_and(|it| *it == before);
-        let mut known: Vec<&EtcdBackup> = known.items.iter().filter(is_for_this).collect();
+        let mut known: Vec<&EtcdBackup> = known.iter().filter(is_for_this).collect();
         known.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
         let stamp = now.strftime("%Y%m%d%H%M%S");
         let missing = First::Make(format!("{}-{stamp}", identity.name));
@@ -328,6 +367,7 @@ impl Restores<'_> {
             return Ok(found);
         }
         self.can_be_read(name, &status)?;
+        let is_encrypted = status.is_encrypted();
         match (status.phase, status.store, status.cluster) {
             (BackupPhase::Completed, Some(store), Some(cluster)) => {
                 let today = self.options().await?;
@@ -344,6 +384,7 @@ impl Restores<'_> {
                     by_name: true,
                     size: status.size,
                     through_log,
+                    is_encrypted,
                     ..RestoreSource::default()
                 })
             }

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::{
     NOT_COPIED,
     agent_identity::identified,
+    agent_keys::hand_keys,
     agent_template as template, metadata_of_members,
     pod::{confined, extend, on_linux, scheduling, security_context},
     tls,
@@ -228,7 +229,8 @@ pub fn restore_pod(
         false => json!([fetch]),
     };
     spec["containers"] = json!([restore]);
-    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
+    let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
+    hand_keys(&mut pod, from.keys.as_ref());
     identified(pod, &from.store)
 }
 

@@ -11,6 +11,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     agent_identity::identified,
+    agent_keys::recipients,
     agent_pod::{CLUSTER_LABEL, container, labels, plain, push, spec, words},
     agent_template as template, owner, tls,
 };
@@ -129,6 +130,7 @@ fn arguments(identity: &Identity, from: &FollowSource<'_>, how: &Continuous) -> 
     let times = [("--interval", how.seconds()), ("--log-hours", how.hours())];
     let times = times.into_iter().filter_map(|(flag, time)| Some((flag, time?)));
     arguments.extend(times.flat_map(|(flag, time)| [flag.to_owned(), time.to_string()]));
+    arguments.extend(recipients(from.options));
     arguments
 }
 

@@ -4,6 +4,7 @@
 //! Always holds: nothing is read, nothing is written; the same input gives the same bytes.
 
 mod agent_identity;
+pub(crate) mod agent_keys;
 pub mod agent_pod;
 mod agent_template;
 pub mod data_of;

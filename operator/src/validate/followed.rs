@@ -4,7 +4,7 @@
 //! followed, or has lost fields that nobody took out.
 //! Always holds: a typo changes nothing in a cluster that runs, which is looked after as before. An older
 //! CustomResourceDefinition drops the fields that it does not know from every object; that switches neither TLS nor
-//! backups off.
+//! backups off. Only a typo beside a new wish for encryption holds backups up.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Desired, Invalid, checked};
 use crate::{
-    api::{EtcdCluster, RetentionPolicy},
+    api::{EtcdCluster, EtcdClusterSpec, RetentionPolicy},
     identity::DEFAULT_DOMAIN,
     observe::is_owned_by,
     resources::FOLLOWED_ANNOTATION,
@@ -75,13 +75,30 @@ pub(crate) fn followed<'a>(
                 // Also where that is what is read for a word that cannot be: volumes that are kept can still be deleted.
                 earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
             }
+            let but = match withhold_plain_text(&cluster.spec, &mut earlier.spec) {
+                true => ", but nothing is backed up, since it would not be encrypted",
+                false => "",
+            };
             Ok(Followed {
                 cluster: Cow::Owned(earlier),
-                why: Some(format!("{invalid}; the cluster goes on as it was before")),
+                why: Some(format!("{invalid}; the cluster goes on as it was before{but}")),
                 note: text.cloned(),
             })
         }
     }
+}
+
+/// Whoever has asked for encryption may write secrets from then on, and an upload cannot be taken back. Whether the earlier
+/// spec would have stored them as they are.
+fn withhold_plain_text(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
+    let encrypts =
+        |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
+    let withholds = (written.encryption_unclear || encrypts(written)) && !encrypts(earlier);
+    earlier.encryption_unclear = withholds;
+    if let Some(options) = earlier.backup.as_mut().filter(|_| withholds) {
+        options.continuous = None;
+    }
+    withholds
 }
 
 /// A cluster as its backups go by it.

@@ -23,6 +23,10 @@ pub struct Follower {
 
 impl Follower {
     pub fn start(folders: &Folders, port: u16) -> Self {
+        Self::start_with(folders, port, &[])
+    }
+
+    fn start_with(folders: &Folders, port: u16, more: &'static [&str]) -> Self {
         let (end, mut ended) = watch::channel(false);
         let stop = async move {
             let _ = ended.wait_for(|it| *it).await;
@@ -32,7 +36,7 @@ impl Follower {
             let port = port.to_string();
             let member = ["--member", "127.0.0.1", "--port", &port];
             let job = ["follow", "--cluster", "shop/demo/u1", "--interval", "1"];
-            folders.run("größe", &[job.as_slice(), &member].concat()).await
+            folders.run("größe", &[job.as_slice(), &member, more].concat()).await
         };
         Self { end, work: tokio::spawn(work) }
     }
@@ -179,6 +183,16 @@ async fn the_log_has_every_write_whoever_follows() {
 
 #[tokio::test]
 async fn a_cluster_with_other_writes_is_another_one() {
+    tells_histories_apart(&[]).await;
+}
+
+#[tokio::test]
+async fn that_is_known_to_a_follower_that_cannot_read_its_log() {
+    const PUBLIC: &str = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
+    tells_histories_apart(&["--recipient", PUBLIC]).await;
+}
+
+async fn tells_histories_apart(more: &'static [&str]) {
     for release in releases() {
         let folder = tempfile::tempdir().expect("a folder");
         let (port, peer) = (free_port(), free_port());
@@ -193,18 +207,18 @@ async fn a_cluster_with_other_writes_is_another_one() {
         copy_folder(&data, &copy);
         let member = Member::start(&release, &data, port, peer).await;
         let mut client = member.client(None).await;
-        let follower = Follower::start(&folders, port);
+        let follower = Follower::start_with(&folders, port, more);
         client.put("k", "here", None).await.expect("a put");
         follower.end().await.expect("it follows");
         drop(member);
         // The same cluster without its last write: its number is given to another one.
         let member = Member::start(&release, &copy, port, peer).await;
         let mut client = member.client(None).await;
-        let refused = Follower::start(&folders, port).words().await;
+        let refused = Follower::start_with(&folders, port, more).words().await;
         let refused = refused.expect_err("an earlier state");
         assert!(refused.contains("the cluster is at 2"), "{refused}");
         client.put("k", "there", None).await.expect("a put");
-        let refused = Follower::start(&folders, port).words().await;
+        let refused = Follower::start_with(&folders, port, more).words().await;
         let refused = refused.expect_err("another state");
         assert!(refused.contains("has other writes than those in the log"), "{refused}");
     }

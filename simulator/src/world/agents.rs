@@ -15,11 +15,12 @@ use etcd_client::{Client, Error};
 use futures::{FutureExt, StreamExt, stream::BoxStream};
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    PutMultipartOptions, PutOptions, PutPayload, PutResult, path::Path,
+    ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, memory::InMemory,
+    path::Path,
 };
 use operator::{
     Dial,
-    agent::{Agent, AgentContext, http_client},
+    agent::{Agent, AgentContext, KEYS_MOUNT, http_client},
     backend::BoxFuture,
     tls::TlsClient,
 };
@@ -91,11 +92,15 @@ impl Images for AllImages {
         let follows = matches!(agent, Agent::Follow(_));
         let (answers, (asked, stop)) = (Answers::default(), follower::stop());
         let (disks, wire) = (start.program.disks, self.wire.get().cloned());
+        let files = start.program.files;
         let between = self.between.get().cloned();
         let outside = AgentContext {
             etcd: Arc::new(PodDial { connector: connector.clone(), wire: wire.clone() }),
             http: http_client(connector),
             folder: Arc::new(move |path| {
+                if path.trim_end_matches('/') == KEYS_MOUNT {
+                    return mounted(&files, KEYS_MOUNT);
+                }
                 let folder = folder(&disks, path)?;
                 let folder = match &between {
                     Some(between) => between(path, folder),
@@ -172,6 +177,21 @@ fn folder(
         source: "no such folder".into(),
     })?;
     Ok(Arc::new(Folder(disk.clone())))
+}
+
+/// The files of a Secret that is mounted at a path.
+fn mounted(
+    files: &BTreeMap<String, Vec<u8>>,
+    path: &str,
+) -> object_store::Result<Arc<dyn ObjectStore>> {
+    let (folder, above) = (InMemory::new(), format!("{path}/"));
+    for (file, content) in files {
+        if let Some(name) = file.strip_prefix(&above) {
+            let put = folder.put(&Path::from(name), content.clone().into()).now_or_never();
+            put.expect("memory is written at once")?;
+        }
+    }
+    Ok(Arc::new(folder))
 }
 
 /// A mounted folder. A data dir in it is shown as the one file that every data dir has.

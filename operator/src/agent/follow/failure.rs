@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use crate::{
     agent::{StoreFailed, log::Unreadable, stored::Unknown},
+    api::RecipientsRefused,
     etcd::CallFailed,
     tls::TlsFailed,
 };
@@ -25,6 +26,9 @@ pub enum FollowFailed {
     /// It does not tell what it has.
     #[error(transparent)]
     Unknown(#[from] Unknown),
+    /// It is not known for whom to encrypt.
+    #[error(transparent)]
+    Recipients(#[from] RecipientsRefused),
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsFailed),

@@ -27,7 +27,7 @@ use self::{
     record::Record,
     watch::Watch,
 };
-use super::{AgentContext, FollowJob, log::History, store::open_for};
+use super::{AgentContext, FollowJob, log::History, packing::Recipients, store::open_for};
 use crate::{etcd::MemberClient, tls::TlsClient};
 
 /// Given up after this long without success: whoever reads the last words then knows why.
@@ -46,6 +46,7 @@ const FAR_BEHIND: i64 = 20_000;
 
 /// Stores every write until it is told to end.
 pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<(), FollowFailed> {
+    let recipients = Recipients::read(&job.recipients)?;
     let folder = job.cluster.folder(job.store.prefix());
     let store = open_for(&job.store, &folder, context, PATIENCE).await?;
     let (tls, told) = (context.tls()?, Told::new(Duration::from_secs(job.interval)));
@@ -61,6 +62,7 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         store,
         folder,
         tls,
+        recipients,
         record,
         is_compacted,
         confirmed,
@@ -96,6 +98,7 @@ struct Follower<'a> {
     /// Where the store has everything of the cluster.
     folder: Path,
     tls: Option<TlsClient>,
+    recipients: Option<Recipients>,
     /// What was heard; None before the first member has answered.
     record: Option<Record>,
     /// Whether etcd has forgotten what came after the log.
@@ -178,7 +181,8 @@ impl Follower<'_> {
         }
         info!(%history, last, revision, "following");
         let (store, folder) = (Arc::clone(&self.store), self.folder.clone());
-        Record::new(store, folder, history, position, Arc::clone(&self.context.clock))
+        let (recipients, clock) = (self.recipients.clone(), Arc::clone(&self.context.clock));
+        Record::new(store, folder, history, position, recipients, clock)
     }
 
     /// Hears what is written in an interval, and stores it. Whether that was the last one.

@@ -12,8 +12,9 @@ use object_store::{ObjectStore, path::Path};
 use super::{FollowFailed, watch::Revision};
 use crate::agent::{
     FollowJob,
-    log::{History, Line, Span, lines},
+    log::{History, Line, Outline, Span, lines},
     manifest::MANIFEST,
+    packing::pieces,
     stored::{Stored, listed, read_sound},
 };
 
@@ -26,6 +27,8 @@ pub(super) struct Position {
     pub(super) until: Timestamp,
     /// What was written with it, where that is known.
     pub(super) writes: Revision,
+    /// What is known of that where its file is encrypted.
+    pub(super) outline: Option<Outline>,
     /// The etcd that has made the newest full backup. Moments are built on that.
     pub(super) made_by: Option<String>,
 }
@@ -57,11 +60,12 @@ pub(super) async fn find(
     }
     // The newest one may say no more than that nothing was written since.
     let written = spans.iter().rev().find(|(span, _)| span.last == last && span.first <= last);
-    let writes = match written {
+    let outline = written.and_then(|(_, file)| Outline::read(file));
+    let writes = match written.filter(|_| outline.is_none()) {
         Some((_, file)) => writes_of(store, file, last).await?,
         None => Revision::new(),
     };
-    Ok(Some(Position { last, until, writes, made_by }))
+    Ok(Some(Position { last, until, writes, outline, made_by }))
 }
 
 /// The newest full backup of a history.
@@ -81,7 +85,13 @@ async fn newest_backup(
         if backup.history == Some(history.to_string()) {
             let (last, until) = (backup.revision, backup.time);
             let made_by = Some(backup.etcd_version);
-            return Ok(Some(Position { last, until, writes: Revision::new(), made_by }));
+            return Ok(Some(Position {
+                last,
+                until,
+                writes: Revision::new(),
+                outline: None,
+                made_by,
+            }));
         }
     }
     Ok(None)
@@ -93,7 +103,7 @@ async fn writes_of(
     revision: i64,
 ) -> Result<Revision, FollowFailed> {
     let unreadable = |failed| FollowFailed::Damaged(file.to_string(), failed);
-    let (mut lines, mut found) = (lines(store, file), Vec::new());
+    let (mut lines, mut found) = (lines(pieces(store, file)), Vec::new());
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         if let Line::Write(write) = line
             && write.kv.mod_revision == revision

@@ -17,7 +17,10 @@ use super::{
     watch::Revision,
 };
 use crate::{
-    agent::log::{History, LogFile},
+    agent::{
+        log::{History, LogFile, Outline},
+        packing::Recipients,
+    },
     backend::Clock,
     etcd::{CallFailed, MemberClient},
     version::EtcdVersion,
@@ -43,6 +46,9 @@ pub(super) struct Record {
     stored: Timestamp,
     /// What was written with the last revision, where that is known.
     writes: Revision,
+    /// What is known of that instead, where it is in a file that cannot be read here.
+    outline: Option<Outline>,
+    recipients: Option<Recipients>,
     /// Bytes that were stored.
     bytes: u64,
     /// Leases whose length is in the store.
@@ -57,9 +63,10 @@ impl Record {
         folder: Path,
         history: History,
         position: Position,
+        recipients: Option<Recipients>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, FollowFailed> {
-        let Position { last, until, writes, made_by: base } = position;
+        let Position { last, until, writes, outline, made_by: base } = position;
         let file = LogFile::after(last, clock.now())?;
         let (begun, leases) = (Instant::now(), BTreeMap::new());
         let (stored, bytes) = (until, 0);
@@ -73,6 +80,8 @@ impl Record {
             until,
             stored,
             writes,
+            outline,
+            recipients,
             bytes,
             leases,
             base,
@@ -161,6 +170,7 @@ impl Record {
                 return Err(FollowFailed::NoBackup(what).into());
             }
             self.writes.clone_from(&writes);
+            self.outline = None;
             self.file.revision(writes, self.clock.now())?;
             if self.file.is_full() {
                 self.store().await?;
@@ -171,6 +181,9 @@ impl Record {
 
     /// Whether these are writes of the last revision. Compaction may have left only some of them.
     fn knows(&self, writes: &Revision) -> bool {
+        if let Some(outline) = self.outline {
+            return outline == Outline::of(writes);
+        }
         let known: BTreeMap<_, _> = self.writes.iter().map(|it| (&it.kv.key, it)).collect();
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
     }
@@ -201,8 +214,13 @@ impl Record {
     pub(super) async fn store(&mut self) -> Result<(), FollowFailed> {
         let now = self.clock.now();
         let next = LogFile::after(self.last(), now)?;
-        let (span, bytes) = mem::replace(&mut self.file, next).end(self.until, now)?;
-        let (file, size) = (span.file(&self.folder, self.history), bytes.len());
+        let (span, mut bytes) = mem::replace(&mut self.file, next).end(self.until, now)?;
+        let mut file = span.file(&self.folder, self.history);
+        if let Some(recipients) = &self.recipients {
+            bytes = recipients.encrypt(&bytes)?;
+            file = self.outline.unwrap_or_else(|| Outline::of(&self.writes)).name(&file);
+        }
+        let size = bytes.len();
         let stored = self.store.put(&file, bytes.into()).await;
         stored.map_err(|why| FollowFailed::NotStored {
             until: self.stored,

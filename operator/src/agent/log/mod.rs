@@ -1,12 +1,13 @@
 //! The log of a cluster: every write since a full backup, in small files of the store.
 //!
-//! Owns: the layout `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`.
+//! Owns: the layout `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`; see [`Outline`] for encrypted files.
 //! Always holds: a file is written once, whole, and can be read without any other. Between FIRST and LAST it lacks
 //! nothing, and nothing later was acknowledged before UNTIL. So a list of names tells which revisions there are.
 //! Deliberately does not know: who listens to etcd, and what is made of the log.
 
 mod chain;
 mod line;
+mod outline;
 mod read;
 mod replay;
 mod write;
@@ -22,6 +23,7 @@ use object_store::path::Path;
 
 pub(super) use chain::{Chain, File, chain};
 pub(super) use line::Line;
+pub(super) use outline::Outline;
 pub(super) use read::{Unreadable, lines};
 pub(super) use replay::replay;
 pub(super) use write::LogFile;
@@ -95,7 +97,8 @@ impl Span {
         if parts.pop()?.as_ref() != LOG {
             return None;
         }
-        let mut words = name.as_ref().strip_suffix(ENDING)?.split('-');
+        let encrypted = || Some(Outline::split(name.as_ref())?.0);
+        let mut words = name.as_ref().strip_suffix(ENDING).or_else(encrypted)?.split('-');
         let (first, last) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
         let until = strtime::parse(TIME, words.next()?).ok()?.to_datetime().ok()?;
         let until = Offset::UTC.to_timestamp(until).ok()?;

@@ -1,38 +1,25 @@
 //! Reading a file of the log.
 //!
-//! Owns: unpacking, and where lines end.
+//! Owns: where lines end.
 //! Always holds: a file that is damaged or cut ends in an error. In memory are one line and a piece of the file.
 
-use std::{io, sync::Arc};
-
-use bytes::{Buf, Bytes};
 use futures::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
-use object_store::{ObjectStore, path::Path};
-use zstd::stream::raw::{Decoder, Operation};
 
 use super::Line;
-use crate::agent::patience;
+use crate::agent::packing::{Pieces, UnpackFailed, decompressed};
 
-/// Bytes that are unpacked at once.
-const PIECE: usize = 128 << 10;
 /// The longest line that is believed: etcd recommends to have no request above 10 MiB, which is 14 MiB here.
 const LONGEST: usize = 256 << 20;
 
 /// Why a file cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
-    /// The store does not give it.
-    #[error("failed to read it from the store")]
-    Store(#[from] object_store::Error),
-    /// It was changed since it was written.
-    #[error("it is damaged")]
-    Damaged(#[source] io::Error),
-    /// Its end is missing.
-    #[error("it is cut")]
-    Cut,
+    /// Its text cannot be had.
+    #[error(transparent)]
+    Packed(#[from] UnpackFailed),
     /// It has something else in it.
     #[error("it has a line that is none of a log")]
     Line(#[source] serde_json::Error),
@@ -41,40 +28,20 @@ pub enum Unreadable {
     Long,
 }
 
-/// The lines of a file.
-pub(in super::super) fn lines(
-    store: &Arc<dyn ObjectStore>,
-    file: &Path,
-) -> BoxStream<'static, Result<Line, Unreadable>> {
-    let (store, file) = (Arc::clone(store), file.clone());
-    let reading = async move {
-        let unpacking = Unpacking {
-            pieces: patience::read(&store, &file),
-            decoder: Decoder::new().map_err(Unreadable::Damaged)?,
-            packed: Bytes::new(),
-            has_more: false,
-            text: Vec::new(),
-            at: 0,
-            seen: 0,
-            is_whole: false,
-        };
-        Ok::<_, Unreadable>(stream::try_unfold(unpacking, Unpacking::next))
-    };
-    stream::once(reading).try_flatten().boxed()
+/// The lines of a file that is not encrypted, or not any more.
+pub(in super::super) fn lines(file: Pieces) -> BoxStream<'static, Result<Line, Unreadable>> {
+    let reading = decompressed(file).map_err(Unreadable::Packed).map(|pieces| {
+        stream::try_unfold(Unpacking { pieces, text: Vec::new(), at: 0, seen: 0 }, Unpacking::next)
+    });
+    stream::iter([reading]).try_flatten().boxed()
 }
 
 struct Unpacking {
-    pieces: BoxStream<'static, object_store::Result<Bytes>>,
-    decoder: Decoder<'static>,
-    packed: Bytes,
-    /// Whether there was no room for all that can be unpacked of what was read.
-    has_more: bool,
+    pieces: Pieces,
     /// What was unpacked; the next line begins `at` here, and does not end before `seen`.
     text: Vec<u8>,
     at: usize,
     seen: usize,
-    /// Whether the checksum at the end was right.
-    is_whole: bool,
 }
 
 impl Unpacking {
@@ -89,8 +56,8 @@ impl Unpacking {
                     return Ok(Some((line, self)));
                 }
             } else if !self.unpack().await? {
-                let is_whole = self.is_whole && self.at == self.text.len();
-                return if is_whole { Ok(None) } else { Err(Unreadable::Cut) };
+                let is_whole = self.at == self.text.len();
+                return if is_whole { Ok(None) } else { Err(UnpackFailed::Cut.into()) };
             }
         }
     }
@@ -103,20 +70,8 @@ impl Unpacking {
         if self.seen > LONGEST {
             return Err(Unreadable::Long);
         }
-        if self.packed.is_empty() && !self.has_more {
-            match self.pieces.try_next().await? {
-                Some(piece) if piece.is_empty() => return Ok(true),
-                Some(piece) => self.packed = piece,
-                None => return Ok(false),
-            }
-        }
-        self.text.resize(self.seen + PIECE, 0);
-        let (packed, text) = (&self.packed, &mut self.text[self.seen..]);
-        let done = self.decoder.run_on_buffers(packed, text).map_err(Unreadable::Damaged)?;
-        self.text.truncate(self.seen + done.bytes_written);
-        self.packed.advance(done.bytes_read);
-        self.is_whole = done.remaining == 0;
-        self.has_more = !self.is_whole && done.bytes_written == PIECE;
+        let Some(piece) = self.pieces.try_next().await? else { return Ok(false) };
+        self.text.extend_from_slice(&piece);
         Ok(true)
     }
 }
@@ -124,7 +79,6 @@ impl Unpacking {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use object_store::{ObjectStoreExt, memory::InMemory};
 
     use super::{super::LogFile, *};
     use crate::database::{KeyValue, Write};
@@ -136,10 +90,7 @@ mod tests {
     }
 
     async fn read(bytes: Vec<u8>) -> Result<Vec<Line>, Unreadable> {
-        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        let file = Path::from("log");
-        store.put(&file, bytes.into()).await.expect("room");
-        lines(&store, &file).try_collect().await
+        lines(stream::iter([Ok(bytes.into())]).boxed()).try_collect().await
     }
 
     #[tokio::test]
@@ -162,7 +113,7 @@ mod tests {
         assert_eq!(read(bytes.clone()).await.expect("a whole file"), expected);
         for length in [0, 1, bytes.len() / 2, bytes.len() - 1] {
             let cut = read(bytes[..length].to_vec()).await;
-            assert!(matches!(cut, Err(Unreadable::Cut)), "{length}: {cut:?}");
+            assert!(matches!(cut, Err(Unreadable::Packed(UnpackFailed::Cut))), "{length}: {cut:?}");
         }
         let mut changed = bytes;
         let middle = changed.len() / 2;
@@ -170,5 +121,6 @@ mod tests {
         assert!(read(changed).await.is_err());
     }
 
+    const PIECE: usize = 128 << 10;
     const SECOND: jiff::SignedDuration = jiff::SignedDuration::from_secs(1);
 }

@@ -12,7 +12,10 @@ use futures::{
 use object_store::{ObjectStore, path::Path};
 
 use super::{Line, lines};
-use crate::database::{Later, Lease};
+use crate::{
+    agent::packing::pieces,
+    database::{Later, Lease},
+};
 
 /// A file of the log that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +34,7 @@ pub(in super::super) fn replay(
 ) -> BoxStream<'static, Result<Later, Box<dyn Error + Send + Sync>>> {
     let (store, files) = (Arc::clone(store), files.to_vec());
     let steps = stream::iter(files).flat_map(move |file| {
-        let lines = lines(&store, &file).map(Step::Line);
+        let lines = lines(pieces(&store, &file)).map(Step::Line);
         stream::iter([Step::File(file)]).chain(lines)
     });
     let mut place = Place { file: Path::default(), last: after, writes: 0 };

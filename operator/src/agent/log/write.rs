@@ -9,14 +9,12 @@ use jiff::{SignedDuration, Timestamp};
 use zstd::stream::write::Encoder;
 
 use super::{Line, Span};
-use crate::database::Write;
+use crate::{agent::packing::compressor, database::Write};
 
 /// Packed bytes with which a file ends before its time, so that it fits into memory. It may have one more revision.
 const FULL: usize = 16 << 20;
 /// The time is noted once in so long at most.
 const NOTED: SignedDuration = SignedDuration::from_secs(1);
-/// zstd's own choice between size and time.
-const LEVEL: i32 = 3;
 
 /// A file that is being written.
 pub(in super::super) struct LogFile {
@@ -30,8 +28,7 @@ pub(in super::super) struct LogFile {
 impl LogFile {
     /// Begins a file for what comes after a revision, of which everything had been heard by now.
     pub(in super::super) fn after(last: i64, now: Timestamp) -> io::Result<Self> {
-        let mut packed = Encoder::new(Vec::new(), LEVEL)?;
-        packed.include_checksum(true)?;
+        let packed = compressor()?;
         let mut file = Self { packed, line: Vec::new(), first: last + 1, last, noted: now };
         file.put(&Line::Time(now))?;
         Ok(file)

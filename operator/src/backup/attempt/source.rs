@@ -1,6 +1,6 @@
 //! From which member a backup is made, and where it goes.
 //!
-//! Always holds: no backup goes to a store that its user may not have meant.
+//! Always holds: no backup goes to a store that its user may not have meant, nor as plain text where encryption may be.
 
 use super::Seen;
 use crate::{
@@ -17,6 +17,11 @@ pub(super) fn find(seen: &Seen<'_>, number: u32) -> Result<(String, Store), Stri
     let cluster = seen
         .cluster
         .ok_or_else(|| format!("there is no EtcdCluster named {name} in this namespace"))?;
+    if cluster.spec.encryption_unclear {
+        return Err(format!(
+            "EtcdCluster {name} asks for encryption in a spec that cannot be followed: correct what its conditions name"
+        ));
+    }
     let store = store(seen.backup, cluster)?;
     if !seen.has_image {
         return Err(NO_IMAGE.to_owned());

@@ -1,0 +1,73 @@
+//! The two files of a backup on their way into the store.
+//!
+//! Owns: packing the snapshot while it is sent, and seeing that all of it has arrived.
+//! Always holds: nothing is left under its name that is not whole.
+
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use object_store::{ObjectStore, ObjectStoreExt, PutPayload, path::Path};
+
+use super::{
+    Manifest,
+    backup::BackupFailed,
+    manifest::{MANIFEST, beside},
+    packing::Packer,
+    snapshot,
+};
+
+/// Stores the snapshot where its manifest says.
+pub(super) async fn upload(
+    staging: &Arc<dyn ObjectStore>,
+    file: &Path,
+    mut packer: Packer,
+    store: &Arc<dyn ObjectStore>,
+    manifest: &Manifest,
+) -> Result<(), BackupFailed> {
+    let failed = |error| BackupFailed::Upload(manifest.path.clone(), error);
+    let path = place(manifest)?;
+    let mut writer = snapshot::writer(store, &path, manifest.size);
+    let copied = async {
+        let mut pieces = staging.get(file).await.map_err(failed)?.into_stream();
+        let mut sent = 0;
+        while let Some(piece) = pieces.try_next().await.map_err(failed)? {
+            let packed = packer.put(&piece)?;
+            // A writer would keep each empty piece until its part is full.
+            if !packed.is_empty() {
+                sent += packed.len() as u64;
+                writer.put(packed.into()).await.map_err(failed)?;
+            }
+        }
+        let rest = packer.end()?;
+        if !rest.is_empty() {
+            sent += rest.len() as u64;
+            writer.put(rest.into()).await.map_err(failed)?;
+        }
+        Ok(sent)
+    };
+    let copied: Result<u64, BackupFailed> = copied.await;
+    let sent = snapshot::close(writer, copied).await.map_err(failed)??;
+    let found = store.head(&path).await.map_err(failed)?.size;
+    if found != sent {
+        return Err(BackupFailed::Cut { path: manifest.path.clone(), found, sent });
+    }
+    Ok(())
+}
+
+/// It is a path already: what has to be escaped in it is.
+fn place(manifest: &Manifest) -> Result<Path, BackupFailed> {
+    let path = Path::parse(&manifest.path);
+    path.map_err(|error| BackupFailed::Upload(manifest.path.clone(), error.into()))
+}
+
+/// From now on it is a backup.
+pub(super) async fn note_down(
+    store: &Arc<dyn ObjectStore>,
+    manifest: &Manifest,
+) -> Result<(), BackupFailed> {
+    let path = beside(&place(manifest)?, manifest.ending(), MANIFEST);
+    let text = serde_json::to_vec_pretty(manifest).unwrap_or_default();
+    let stored = store.put(&path, PutPayload::from(text)).await;
+    stored.map_err(|error| BackupFailed::Upload(path.to_string(), error))?;
+    Ok(())
+}
