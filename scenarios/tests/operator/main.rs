@@ -5,6 +5,7 @@
 mod backups;
 mod backups_held_up;
 mod certificates;
+mod encrypted;
 mod expired;
 mod explained;
 mod hanging;

@@ -12,7 +12,7 @@ use crate::{
     one_cluster::{IMAGE_VERSION, Stage},
 };
 
-fn session(stage: &Stage) -> Session {
+pub fn session(stage: &Stage) -> Session {
     Session {
         backend: stage.operator.backend(),
         domain: "cluster.local".to_owned(),

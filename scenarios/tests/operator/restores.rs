@@ -31,7 +31,7 @@ use crate::{
     one_cluster::Stage,
 };
 
-async fn revision(stage: &Stage) -> i64 {
+pub async fn revision(stage: &Stage) -> i64 {
     let mut client = stage.etcd(0).await.expect("a member");
     let answer = client.get("kept", None).await.expect("an answer");
     answer.header().expect("a header").revision()
@@ -61,7 +61,7 @@ pub async fn long_until(stage: &Stage, what: &str, holds: impl AsyncFn() -> bool
     panic!("not {what}; status {}", stage.status().await);
 }
 
-async fn drilled(stage: &Stage) -> Value {
+pub async fn drilled(stage: &Stage) -> Value {
     stage.status().await["backup"]["drill"].clone()
 }
 
@@ -73,7 +73,7 @@ pub async fn begin_with_backup(stage: &Stage, size: u32, more: Value) {
 }
 
 /// How the first drill went.
-async fn until_drilled(stage: &Stage) -> Value {
+pub async fn until_drilled(stage: &Stage) -> Value {
     let ended = async || drilled(stage).await["ended"].is_string();
     long_until(stage, "drilled", ended).await;
     drilled(stage).await
@@ -428,4 +428,29 @@ fn a_cluster_goes_back_to_a_moment_in_place() {
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
     })
     .expect("a simulation");
+}
+
+#[test]
+fn the_backup_of_a_drill_stays_until_the_drill_is_over() {
+    simulate(48, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let options = json!({
+            "store": store(), "schedule": "*/2 * * * *", "keep": {"last": 1, "daily": 0, "weekly": 0},
+        });
+        begin(&stage, 1, json!({"backup": options})).await;
+        let last = async || stage.status().await["backup"]["last"].as_str().map(str::to_owned);
+        long_until(&stage, "backed up", async || last().await.is_some()).await;
+        // With a byte that is wrong for a while, the drill outlasts the next backup.
+        let proven = last().await.unwrap();
+        damage(&stage, &proven).await;
+        stage.edit(json!({"backup": {"drill": "*/2 * * * *"}})).await;
+        sleep(Duration::from_secs(150)).await;
+        assert_ne!(last().await.unwrap(), proven);
+        damage(&stage, &proven).await;
+        let drill = until_drilled(&stage).await;
+        assert_eq!((&drill["passed"], &drill["backup"]), (&json!(true), &json!(proven)), "{drill}");
+        let is_gone = async || backups(&stage).get_opt(&proven).await.unwrap().is_none();
+        long_until(&stage, "pruned", is_gone).await;
+    })
+    .unwrap();
 }
