@@ -62,7 +62,10 @@ fn every_example_is_taken_as_it_is() {
         let dropped = match object["kind"].as_str() {
             Some("EtcdCluster") => {
                 clusters += 1;
-                let mut cluster: EtcdCluster = serde_json::from_value(object).expect("a cluster");
+                // With a real key in an example, somebody would make backups that nobody can read.
+                let key = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
+                let text = object.to_string().replace("YOUR-PUBLIC-KEY", key);
+                let mut cluster: EtcdCluster = serde_json::from_str(&text).expect("a cluster");
                 // As the API server does.
                 cluster.metadata.uid = Some("u".to_owned());
                 cluster.metadata.namespace.get_or_insert_with(|| "default".to_owned());

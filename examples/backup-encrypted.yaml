@@ -1,0 +1,29 @@
+# Every write of `demo` in a bucket whose provider cannot read it: docs/backup-encryption.md
+#   kubectl create secret generic backup-store --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
+#   age-keygen -o key.txt        # keep it outside of this Kubernetes cluster: without it, nobody can restore
+apiVersion: etcd.etcd.io/v1alpha1
+kind: EtcdCluster
+metadata:
+  name: demo
+spec:
+  size: 3
+  version: 3.6.17
+  tls: {}
+  storage: {size: 8Gi}
+  backup:
+    store:
+      s3:
+        bucket: my-backups
+        prefix: etcd
+        region: eu-central-1
+        # endpoint: https://minio.example.org   # where it is not Amazon's
+        credentialsSecretRef: {name: backup-store}
+    schedule: "0 */6 * * *"
+    continuous: {}
+    compression: Zstd
+    encryption:
+      recipients: [YOUR-PUBLIC-KEY]             # age-keygen -y key.txt
+    # Only drills and restores need the secret half:
+    #   kubectl create secret generic backup-key --from-file=key.txt
+    # identitySecretRef: {name: backup-key}
+    # drill: "0 3 * * 0"
