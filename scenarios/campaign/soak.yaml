@@ -1,10 +1,11 @@
 # A soak of 90 simulated days in one pod, which needs no rights. The image is that of the Dockerfile beside this file.
 #
 #   kubectl apply -f scenarios/campaign/soak.yaml
-#   kubectl logs -f job/soak
+#   kubectl logs -f -l job-name=soak --tail=-1
 #
 # After a drain the next pod goes on with the time that is left. A failure ends the Job: the log has the line that
-# lives it again, and the volume the episode with its page. Delete the claim too before the next soak.
+# lives it again, and the volume the episode with its page (`kubectl cp` it from any pod that mounts the claim). Its
+# metrics end with it, so alert on `kube_job_failed`. Delete the claim too before the next soak.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -17,6 +17,9 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
+/// Set for a run in real time that is of no use once the command that started it is gone.
+pub(crate) const ENDS_WITH_ITS_PARENT: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
+
 /// What a shell adds to the number of a signal that has ended a program.
 const ENDED_BY: u8 = 128;
 

@@ -15,6 +15,7 @@ use super::{
     AgentContext, FetchJob, Manifest,
     fetch::{FETCHED, FetchFailed, change, copy},
     manifest::FORMAT,
+    packing::Identities,
     snapshot::{self, Checked, SnapshotFailed},
     store::open,
 };
@@ -83,10 +84,11 @@ fn beside(names: &[String]) -> String {
 /// Names that are told where the right one is not there.
 const TOLD: usize = 5;
 
-/// How files begin that are packed.
-const PACKED: [(&[u8], &str); 6] = [
+/// How files begin that are packed otherwise than with zstd and age.
+const PACKED: [(&[u8], &str); 7] = [
+    (b"\x50\x2a\x4d\x18", "pzstd"),
     (b"\x1f\x8b", "gzip"),
-    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"-----BEG", "ASCII armor"),
     (b"\xfd7zXZ", "xz"),
     (b"BZh", "bzip2"),
     (b"PK\x03\x04", "zip"),
@@ -108,7 +110,8 @@ pub(super) async fn fetch(
     info!(file = %found.location, bytes = found.size, "fetching");
     let begins = beginning(&store, &found).await?;
     let path = &found.location;
-    let checked = copy(&store, path, staging, FETCHED, |it| checksum(it, path)).await?;
+    let keys = Identities::read(&job.identities, &*context.folder).await?;
+    let checked = copy(&store, path, &keys, staging, FETCHED, |it| checksum(it, path)).await?;
     if checked.is_none() && begins != beginning(&store, &found).await? {
         return Err(Unfit::InUse(found.location.to_string()).into());
     }
@@ -159,10 +162,11 @@ pub(super) async fn examine(
         authentication: Some(summary.authentication),
         history: None,
         path,
+        compressed: false,
+        recipients: Vec::new(),
     };
-    let made = backup.etcd_version.parse::<EtcdVersion>().ok();
-    if let Some(made) = made.filter(|it| it.is_later_minor_than(job.version)) {
-        let EtcdVersion { major, minor, .. } = made;
+    if let Err(why) = job.version.reads_backup_of(&backup.etcd_version) {
+        let EtcdVersion { major, minor, .. } = why.made;
         let made = format!("{major}.{minor}");
         return Err(Unfit::Version { file: name, made, wanted: job.version }.into());
     }
@@ -201,11 +205,7 @@ async fn find(
             Ok(found) => {
                 let failed = |error| FetchFailed::Read(path.to_string(), error);
                 let begins = store.get_range(path, 0..found.size.min(8)).await.map_err(failed)?;
-                let packed = PACKED.iter().find(|(with, _)| begins.starts_with(with));
-                return match packed {
-                    Some((_, with)) => Err(Unfit::Packed { file: path.to_string(), with }.into()),
-                    None => Ok(found),
-                };
+                return is_not_packed(&begins, path).map(|()| found);
             }
             Err(object_store::Error::NotFound { .. }) => {}
             Err(error) => return Err(FetchFailed::Read(path.to_string(), error)),
@@ -213,6 +213,12 @@ async fn find(
     }
     let others = nearest(store, folder).await;
     Err(Unfit::NotFound { file: paths[0].to_string(), others }.into())
+}
+
+/// Names what a file that begins so was packed with, where that is nothing that is unpacked here.
+pub(super) fn is_not_packed(begins: &[u8], file: &Path) -> Result<(), FetchFailed> {
+    let packed = PACKED.iter().find(|(with, _)| begins.starts_with(with));
+    packed.map_or(Ok(()), |(_, with)| Err(Unfit::Packed { file: file.to_string(), with }.into()))
 }
 
 /// The part of a database that each write changes: its first two pages.

@@ -13,11 +13,12 @@ use tracing::info;
 
 use super::{Executor, create_missing};
 use crate::{
+    agent::WANTS_IDENTITY,
     api::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
         TlsMode,
     },
-    backup::drilled,
+    backup::{SCHEDULED, drilled},
     causes::{chain, refusal_of},
     desired::Desired,
     identity::DRILL_ANNOTATION,
@@ -39,13 +40,27 @@ impl Executor<'_> {
     ) -> kube::Result<DrillStatus> {
         let failed =
             |backup: &str, why| drilled(begun.clone(), backup, Err(why), self.backend.clock.now());
-        let there = self.complete_backups().await?;
+        let backups: Api<EtcdBackup> = self.objects();
+        let mut there = backups.list(&ListParams::default()).await?.items;
+        if there.iter().any(|it| self.may_prune(it)) {
+            // The drill stays due.
+            return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
+        }
+        there.retain(|it| self.is_complete(it));
         // Somebody may have deleted the EtcdBackup of the latest.
         let named = there.iter().find(|it| it.name_any() == backup);
         let latest = || there.iter().max_by_key(|it| it.asked_at());
         let Some(backup) = named.or_else(latest) else {
             return Ok(failed(backup, NOTHING_THERE.to_owned()));
         };
+        let has_keys =
+            self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
+        if !has_keys && backup.status.as_ref().is_some_and(|it| it.is_encrypted()) {
+            let why = format!(
+                "it {WANTS_IDENTITY} spec.backup.identitySecretRef, or take spec.backup.drill out"
+            );
+            return Ok(failed(&backup.name_any(), why));
+        }
         let clusters: Api<EtcdCluster> = self.objects();
         let drill = drill_cluster(self.cluster, self.desired, observed, backup);
         let (name, backup) = (drill.name_any(), backup.name_any());
@@ -73,16 +88,17 @@ impl Executor<'_> {
         })
     }
 
-    /// The backups of this cluster that are complete.
-    async fn complete_backups(&self) -> kube::Result<Vec<EtcdBackup>> {
-        let backups: Api<EtcdBackup> = self.objects();
-        let all = backups.list(&ListParams::default()).await?.items.into_iter();
-        let own = self.desired.identity.full_name();
-        let complete = all.filter(|it| {
-            let status = it.status.as_ref();
-            status.is_some_and(|it| it.completed.is_some() && it.cluster.as_ref() == Some(&own))
-        });
-        Ok(complete.collect())
+    /// Whether it is a backup of this cluster, and complete.
+    fn is_complete(&self, backup: &EtcdBackup) -> bool {
+        let own = Some(self.desired.identity.full_name());
+        backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
+    }
+
+    /// Whether it may have a pod already that the plan has not heard of. That was not told which backup to spare.
+    fn may_prune(&self, backup: &EtcdBackup) -> bool {
+        backup.spec.cluster_ref.name == self.desired.identity.name
+            && backup.annotations().contains_key(SCHEDULED)
+            && backup.status.as_ref().is_none_or(|it| !it.phase.is_final() && it.message.is_none())
     }
 }
 
@@ -112,7 +128,7 @@ fn drill_cluster(
     }
     let class = observed.claims.values().find_map(|claim| claim.class.clone());
     spec.storage.storage_class_name = class.or(spec.storage.storage_class_name);
-    spec.backup = None;
+    let identity_secret_ref = spec.backup.take().and_then(|it| it.identity_secret_ref);
     (spec.maintenance, spec.client_service) = (None, None);
     without_labels(&mut spec.pod_template);
     let status = backup.status.as_ref();
@@ -127,7 +143,8 @@ fn drill_cluster(
         tls.dns_names.clear();
     }
     let backup = backup.name_any();
-    spec.bootstrap = Some(Bootstrap { restore: Restore::of_backup(&backup), join: None });
+    let restore = Restore { identity_secret_ref, ..Restore::of_backup(&backup) };
+    spec.bootstrap = Some(Bootstrap { restore, join: None });
     let mut drill = EtcdCluster::new(&desired.identity.drill(), spec);
     drill.metadata = ObjectMeta {
         annotations: Some([(DRILL_ANNOTATION.to_owned(), backup)].into()),
@@ -139,8 +156,8 @@ fn drill_cluster(
 
 /// What made the backup, where the cluster has gone back behind that since: etcd cannot read it there.
 fn later_minor(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
-    let made: EtcdVersion = backup.status.as_ref()?.etcd_version.as_ref()?.parse().ok()?;
-    made.is_later_minor_than(than).then_some(made)
+    let made = backup.status.as_ref()?.etcd_version.as_ref()?;
+    than.reads_backup_of(made).err().map(|it| it.made)
 }
 
 /// The user's labels are there to be selected by Services, budgets and policies of the user, and clients are not to be

@@ -20,7 +20,7 @@ impl Adapter {
     pub fn definitions(&self, program: &Path) -> Result<Vec<Value>, AdapterFailed> {
         let mut all = Vec::new();
         for named in &self.install {
-            let folders = self.folder.as_deref().into_iter().chain(program.ancestors().skip(1));
+            let folders = self.folder.as_deref().into_iter().chain(program.ancestors());
             let mut places = folders.map(|folder| folder.join(named)).chain([named.clone()]);
             let path = places.find(|place| place.exists());
             let path = path.ok_or_else(|| AdapterFailed::NoDefinitions(named.clone()))?;

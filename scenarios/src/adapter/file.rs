@@ -24,7 +24,8 @@ pub enum AdapterFailed {
     Wrong { path: PathBuf, why: String },
     #[error(
         "find {0}, which the adapter wants to install: it is not beside the adapter, in a folder \
-         above the operator's program, or in this one; run from the operator's checkout"
+         above the operator's program, or in this one; check the path in --operator, or \
+         run from the operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }
@@ -35,8 +36,7 @@ impl Adapter {
     /// # Errors
     /// When there is none, or it has a mistake.
     pub fn find(path: &Path) -> Result<Self, AdapterFailed> {
-        let is_it = |name: &str| [name, &format!("{name}.yaml")].map(Path::new).contains(&path);
-        let built_in = BUILT_IN.iter().find(|(name, _)| is_it(name) && !path.is_file());
+        let built_in = BUILT_IN.iter().find(|(name, _)| path == Path::new(name) && !path.is_file());
         let (text, folder) = match built_in {
             Some((_, text)) => (Ok((*text).to_owned()), None),
             None => (text::read(path), path.parent().map(Path::to_owned)),
@@ -49,8 +49,13 @@ impl Adapter {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let adapter = serde_saphyr::from_str(&text::lines_for_shell(text));
-        let adapter: Self = adapter.map_err(|error| error.to_string())?;
+        let all = serde_saphyr::from_multiple(&text::lines_for_shell(text)).map_err(|error| {
+            let why = error.to_string();
+            let is_in_braces = why.contains("expected ','") && why.contains("${");
+            if is_in_braces { why + "\nbetween braces, put a placeholder in quotes" } else { why }
+        })?;
+        let [adapter]: [Self; 1] =
+            all.try_into().map_err(|_| "it has to be one document of YAML")?;
         let known = ["name", "size", "version", "image", "retention"];
         has_placeholders("create", &adapter.create.text(), &known, &["size", "version"])?;
         for (change, template) in &adapter.change {

@@ -203,6 +203,7 @@ async fn play(
 ) -> Result<(usize, Played), CommandFailed> {
     let mut command = Command::new(env::current_exe().map_err(cannot)?);
     command.args(words).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
+    command.env(stop_signal::ENDS_WITH_ITS_PARENT, "1");
     if let Some(page) = page {
         command.arg("--html").arg(page);
     }
@@ -231,5 +232,5 @@ fn setting(options: &cli::Card, left: usize) -> String {
     };
     let unfinished =
         if left == 0 { String::new() } else { format!("; not finished: {left} to go") };
-    format!("scenarios {}, world serve, {seeds}{unfinished}", env!("CARGO_PKG_VERSION"))
+    format!("scenarios {}, world serve, {seeds}{unfinished}", *cli::BUILD)
 }

@@ -154,7 +154,7 @@ fn check(options: &Run) -> Result<(), CommandFailed> {
         "--etcd is the program that `--world process` runs; for other worlds say --etcd-version"
     } else if options.etcd_version.is_some() && process {
         "--etcd-version is for other worlds; `--world process` runs the etcd that --etcd names"
-    } else if (process || kube) && (options.jobs > 1 || options.timeout.is_some()) {
+    } else if options.world != WorldKind::Sim && (options.jobs > 1 || options.timeout.is_some()) {
         "--jobs and --timeout are for `--world sim`: elsewhere a run takes the time that its file gives it"
     } else if options.page.is_some() && options.seeds > 1 {
         "--page is about one seed"

@@ -17,7 +17,10 @@ use std::{
 use nix::{
     errno::Errno,
     sched::{CloneFlags, unshare},
-    sys::signal::{SigSet, Signal, kill},
+    sys::{
+        prctl,
+        signal::{SigSet, Signal, kill},
+    },
     unistd::{Pid, alarm, getegid, geteuid},
 };
 
@@ -25,6 +28,8 @@ use super::{
     enclosure::{Enclosure, SUPERVISOR},
     permission::CannotEnter,
 };
+
+use crate::stop_signal::ENDS_WITH_ITS_PARENT;
 
 /// How long the command may take to end after it was asked to; then it is killed.
 const GRACE_SECONDS: u32 = 3;
@@ -96,6 +101,9 @@ fn supervise() -> io::Result<ExitCode> {
     awaited.add(Signal::SIGALRM);
     // Blocked, signals wait in line; a forwarded one must not end this process first.
     awaited.thread_block()?;
+    if env::var_os(ENDS_WITH_ITS_PARENT).is_some() {
+        prctl::set_pdeathsig(Signal::SIGKILL)?;
+    }
     let mut child = start_inside()?;
     let command = Pid::from_raw(child.id().cast_signed());
     let mut asked_to_end = None;

@@ -68,6 +68,20 @@ impl Run<'_> {
         last.take(LAST_WORDS.0).map(shown).collect()
     }
 
+    /// A mistake in the adapter looks like an operator that does nothing.
+    pub(super) fn never_read(&self) -> Vec<String> {
+        let all = self.user.world.adapter().into_iter().flat_map(|it| it.expressions());
+        let readings =
+            all.filter(|(key, _)| *key != "read.memory").map(|(key, it)| (key, it.reading()));
+        let told = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
+            let last = it.last?.unwrap_or_else(|why| why);
+            Some(format!(
+                "adapter: `{key}` never said anything ({last}); `scenarios adapter` tries it"
+            ))
+        });
+        told.collect()
+    }
+
     fn log(&self) -> Vec<String> {
         self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
     }

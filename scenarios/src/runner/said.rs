@@ -75,6 +75,7 @@ impl Run<'_> {
         let new: Vec<String> = new.collect();
         said.extend(new);
         said.extend(self.last_words());
+        said.extend(self.never_read());
         said
     }
 

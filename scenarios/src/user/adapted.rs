@@ -4,12 +4,14 @@
 //! Always holds: rules of our own design judge nobody else.
 
 use chaos::Observation;
-use serde_json::Value;
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
 
-use super::Seen;
+use super::{Cluster, Seen, User};
 use crate::{
     adapter::{Adapter, Change},
     kubectl::WayIn,
+    world::{Done, WorldFailed},
 };
 
 /// Where our spec has what can be changed.
@@ -20,6 +22,37 @@ const FIELDS: [(Change, &str); 5] = [
     (Change::Volume, "/storage/size"),
     (Change::Image, "/image"),
 ];
+
+impl User {
+    /// An API server drops a misspelt field without a word, and a change that changes nothing is soon done.
+    pub(super) async fn has_the_adapters_fields(&self, cluster: &Cluster, created: &Value) -> Done {
+        let Some(adapter) = self.world.adapter() else { return Ok(()) };
+        let examples = [
+            ("name", json!(cluster.name)),
+            ("size", json!(cluster.size)),
+            ("version", json!(cluster.version.to_string())),
+            ("memory", json!("1Gi")),
+            ("volume", json!("1Gi")),
+            ("image", json!(self.image())),
+        ];
+        let changes = adapter
+            .change
+            .iter()
+            .map(|(key, it)| (format!("change.{}", key.name()), it.filled(&examples)));
+        let only_tried = PatchParams::default().dry_run().validation_strict();
+        for (key, patch) in [("create".to_owned(), created.clone())].into_iter().chain(changes) {
+            if let Err(kube::Error::Api(refusal)) =
+                self.clusters().patch(&cluster.name, &only_tried, &Patch::Merge(patch)).await
+                && let Some(at) = refusal.message.find("unknown field")
+            {
+                let (doing, why) =
+                    (format!("use `{key}` of the adapter"), refusal.message[at..].to_owned());
+                return Err(WorldFailed::Kubernetes { doing, why });
+            }
+        }
+        Ok(())
+    }
+}
 
 /// What says the same as this manifest of ours.
 pub(super) fn manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {

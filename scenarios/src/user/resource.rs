@@ -26,7 +26,8 @@ impl User {
             resource.data["spec"]["bootstrap"] = bootstrap;
         }
         let created = self.clusters().create(&PostParams::default(), &resource).await;
-        created.map(drop).map_err(|error| failed("create the EtcdCluster", error))
+        created.map_err(|error| failed("create the EtcdCluster", error))?;
+        self.has_the_adapters_fields(cluster, &resource.data).await
     }
 
     /// What the manifest that is in git says of a backup to begin with.

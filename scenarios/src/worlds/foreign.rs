@@ -19,7 +19,9 @@ use crate::{
 
 const STARTS_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-const LAST_WORDS: usize = 10;
+
+/// Lines that are shown from each end of its log.
+const WORDS: usize = 5;
 
 #[derive(Debug)]
 pub struct Foreign {
@@ -37,9 +39,10 @@ impl Foreign {
         beside: Option<&str>,
     ) -> Result<Self, CannotBegin> {
         let words = reproduce::split(operator).unwrap_or_default();
-        let program = words.iter().map(Path::new).find(|word| word.is_file());
+        let program = words.iter().map(Path::new).find(|word| word.exists());
         let definitions = adapter.definitions(program.unwrap_or(Path::new("")));
         let definitions = definitions.map_err(|why| CannotBegin(format!("failed to {why}")))?;
+        defines_the_kind(adapter, &definitions)?;
         let busybox = adapter.images.values().any(|it| *it == Image::Busybox).then(Busybox::find);
         let busybox = busybox.transpose().map_err(|why| {
             CannotBegin(format!("failed to run busybox, which the adapter names: {why}; install it (Debian: busybox-static)"))
@@ -64,7 +67,9 @@ impl Foreign {
             operator.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
         if let Err(why) = self.is_at_work(world, &operator).await {
             let lines = operator.last_lines();
-            let last = lines.iter().skip(lines.len().saturating_sub(LAST_WORDS));
+            // What is wrong with a flag stands above the usage.
+            let (first, rest) = lines.split_at(lines.len().min(WORDS));
+            let last = first.iter().chain(&rest[rest.len().saturating_sub(WORDS)..]);
             let failed = format!("failed to run `{}`: {why}", self.commands.operator);
             return Err(CannotBegin(last.fold(failed, |text, line| text + "\n  " + line)));
         }
@@ -102,4 +107,23 @@ impl Foreign {
             sleep(LOOK_EVERY).await;
         }
     }
+}
+
+fn defines_the_kind(adapter: &Adapter, definitions: &[Value]) -> Result<(), CannotBegin> {
+    let kinds = definitions.iter().map(|it| &it["spec"]).flat_map(|spec| {
+        let versions = spec["versions"].as_array().into_iter().flatten();
+        versions.map(|it| {
+            format!("{} of {}/{}", spec["names"]["kind"], spec["group"], it["name"])
+                .replace('"', "")
+        })
+    });
+    let (kinds, cluster): (Vec<_>, _) = (kinds.collect(), &adapter.cluster);
+    let wanted = format!("{} of {}", cluster.kind, cluster.api_version);
+    if kinds.is_empty() || kinds.contains(&wanted) {
+        return Ok(());
+    }
+    Err(CannotBegin(format!(
+        "`cluster` of the adapter is {wanted}, and `install` has {}",
+        kinds.join(", ")
+    )))
 }

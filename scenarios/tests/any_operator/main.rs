@@ -142,3 +142,16 @@ fn mistakes_are_told_before_anything_runs() {
     checkout.edit_adapter("pods:", "cannot: [upgarde]\npods:");
     checkout.expect(&[&run, &CARELESS], 64, &["`upgarde`"]);
 }
+
+#[test]
+fn a_field_or_kind_that_the_operator_lacks_is_named() {
+    let checkout = Checkout::with(RUNS);
+    checkout.edit_adapter("size: {spec: {copies", "size: {spec: {copeis");
+    checkout.run(
+        ("./operator", "adapter.yaml"),
+        3,
+        &["`change.size` of the adapter", "spec.copeis"],
+    );
+    checkout.edit_adapter("org/v1", "org/v2");
+    checkout.run(("./operator", "adapter.yaml"), 64, &["`install` has Store of example.org/v1"]);
+}

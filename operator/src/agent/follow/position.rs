@@ -12,11 +12,11 @@ use object_store::{ObjectStore, path::Path};
 use super::{FollowFailed, watch::Revision};
 use crate::agent::{
     FollowJob,
-    log::{History, Line, Span, lines},
+    log::{History, Line, Outline, Span, lines},
     manifest::MANIFEST,
+    packing::pieces,
     stored::{Stored, listed, read_sound},
 };
-use crate::version::EtcdVersion;
 
 /// The last revision that is in the store.
 #[derive(Clone, Debug)]
@@ -27,8 +27,10 @@ pub(super) struct Position {
     pub(super) until: Timestamp,
     /// What was written with it, where that is known.
     pub(super) writes: Revision,
+    /// What is known of that where its file is encrypted.
+    pub(super) outline: Option<Outline>,
     /// The etcd that has made the newest full backup. Moments are built on that.
-    pub(super) made_by: Option<EtcdVersion>,
+    pub(super) made_by: Option<String>,
 }
 
 /// Finds it; None where neither a full backup nor a log of this history is there. Where etcd still has what came after the
@@ -52,17 +54,18 @@ pub(super) async fn find(
         return Ok(backup);
     };
     let (last, until) = (span.last, span.until);
-    let made_by = backup.as_ref().and_then(|it| it.made_by);
+    let made_by = backup.as_ref().and_then(|it| it.made_by.clone());
     if let Some(backup) = backup.filter(|it| it.last >= last && !may_follow(last)) {
         return Ok(Some(backup));
     }
     // The newest one may say no more than that nothing was written since.
     let written = spans.iter().rev().find(|(span, _)| span.last == last && span.first <= last);
-    let writes = match written {
+    let outline = written.and_then(|(_, file)| Outline::read(file));
+    let writes = match written.filter(|_| outline.is_none()) {
         Some((_, file)) => writes_of(store, file, last).await?,
         None => Revision::new(),
     };
-    Ok(Some(Position { last, until, writes, made_by }))
+    Ok(Some(Position { last, until, writes, outline, made_by }))
 }
 
 /// The newest full backup of a history.
@@ -81,8 +84,14 @@ async fn newest_backup(
         };
         if backup.history == Some(history.to_string()) {
             let (last, until) = (backup.revision, backup.time);
-            let made_by = backup.etcd_version.parse().ok();
-            return Ok(Some(Position { last, until, writes: Revision::new(), made_by }));
+            let made_by = Some(backup.etcd_version);
+            return Ok(Some(Position {
+                last,
+                until,
+                writes: Revision::new(),
+                outline: None,
+                made_by,
+            }));
         }
     }
     Ok(None)
@@ -94,7 +103,7 @@ async fn writes_of(
     revision: i64,
 ) -> Result<Revision, FollowFailed> {
     let unreadable = |failed| FollowFailed::Damaged(file.to_string(), failed);
-    let (mut lines, mut found) = (lines(store, file), Vec::new());
+    let (mut lines, mut found) = (lines(pieces(store, file)), Vec::new());
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         if let Line::Write(write) = line
             && write.kv.mod_revision == revision

@@ -17,7 +17,10 @@ use super::{
     watch::Revision,
 };
 use crate::{
-    agent::log::{History, LogFile},
+    agent::{
+        log::{History, LogFile, Outline},
+        packing::Recipients,
+    },
     backend::Clock,
     etcd::{CallFailed, MemberClient},
     version::EtcdVersion,
@@ -43,12 +46,15 @@ pub(super) struct Record {
     stored: Timestamp,
     /// What was written with the last revision, where that is known.
     writes: Revision,
+    /// What is known of that instead, where it is in a file that cannot be read here.
+    outline: Option<Outline>,
+    recipients: Option<Recipients>,
     /// Bytes that were stored.
     bytes: u64,
     /// Leases whose length is in the store.
     leases: BTreeMap<i64, i64>,
     /// The etcd that has made the full backup which moments are built on.
-    base: Option<EtcdVersion>,
+    base: Option<String>,
 }
 
 impl Record {
@@ -57,9 +63,10 @@ impl Record {
         folder: Path,
         history: History,
         position: Position,
+        recipients: Option<Recipients>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, FollowFailed> {
-        let Position { last, until, writes, made_by: base } = position;
+        let Position { last, until, writes, outline, made_by: base } = position;
         let file = LogFile::after(last, clock.now())?;
         let (begun, leases) = (Instant::now(), BTreeMap::new());
         let (stored, bytes) = (until, 0);
@@ -73,6 +80,8 @@ impl Record {
             until,
             stored,
             writes,
+            outline,
+            recipients,
             bytes,
             leases,
             base,
@@ -130,13 +139,11 @@ impl Record {
 
     /// Whether the cluster can still read what moments are built on: it may have gone back to an earlier release.
     pub(super) fn can_be_read_by(&self, version: &str) -> Result<(), FollowFailed> {
-        let reader = version.parse::<EtcdVersion>().ok();
-        match self.base.zip(reader).filter(|(made, reader)| made.is_later_minor_than(*reader)) {
-            Some((made, reader)) => Err(FollowFailed::NoBackup(format!(
-                "the latest one was made by etcd {made}, which {reader} cannot read"
-            ))),
-            None => Ok(()),
-        }
+        let (Some(made), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
+            return Ok(());
+        };
+        let readable = reader.reads_backup_of(made);
+        readable.map_err(|why| FollowFailed::NoBackup(format!("the latest one {why}")))
     }
 
     /// Adds what was heard. Where that fails, it is heard again.
@@ -163,6 +170,7 @@ impl Record {
                 return Err(FollowFailed::NoBackup(what).into());
             }
             self.writes.clone_from(&writes);
+            self.outline = None;
             self.file.revision(writes, self.clock.now())?;
             if self.file.is_full() {
                 self.store().await?;
@@ -173,6 +181,9 @@ impl Record {
 
     /// Whether these are writes of the last revision. Compaction may have left only some of them.
     fn knows(&self, writes: &Revision) -> bool {
+        if let Some(outline) = self.outline {
+            return outline == Outline::of(writes);
+        }
         let known: BTreeMap<_, _> = self.writes.iter().map(|it| (&it.kv.key, it)).collect();
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
     }
@@ -203,8 +214,13 @@ impl Record {
     pub(super) async fn store(&mut self) -> Result<(), FollowFailed> {
         let now = self.clock.now();
         let next = LogFile::after(self.last(), now)?;
-        let (span, bytes) = mem::replace(&mut self.file, next).end(self.until, now)?;
-        let (file, size) = (span.file(&self.folder, self.history), bytes.len());
+        let (span, mut bytes) = mem::replace(&mut self.file, next).end(self.until, now)?;
+        let mut file = span.file(&self.folder, self.history);
+        if let Some(recipients) = &self.recipients {
+            bytes = recipients.encrypt(&bytes)?;
+            file = self.outline.unwrap_or_else(|| Outline::of(&self.writes)).name(&file);
+        }
+        let size = bytes.len();
         let stored = self.store.put(&file, bytes.into()).await;
         stored.map_err(|why| FollowFailed::NotStored {
             until: self.stored,

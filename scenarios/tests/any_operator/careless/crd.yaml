@@ -9,4 +9,9 @@ spec:
     - name: v1
       served: true
       storage: true
-      schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+      schema:
+        openAPIV3Schema:
+          type: object
+          properties:
+            spec: {type: object, properties: {copies: {type: integer}, etcd: {type: string}}}
+            status: {type: object, properties: {up: {type: integer}}}
