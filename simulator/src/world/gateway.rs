@@ -5,7 +5,7 @@
 //! everything else, TLS too, only bytes are seen.
 //! Deliberately does not know: how the program comes to connect here.
 
-use std::{convert::Infallible, net::SocketAddr, pin::pin, time::Duration};
+use std::{net::SocketAddr, pin::pin, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, header};
@@ -124,6 +124,7 @@ async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxErr
     let service = service_fn(move |request: Request<Incoming>| {
         let goes_on = STREAMS.iter().any(|name| request.uri().path().ends_with(name));
         ServiceBuilder::new()
+            .map_err(std::io::Error::other::<BoxError>)
             .map_result(as_go_expects)
             .layer(tap.counter.etcd())
             .layer(WireLayer { line: (!goes_on).then(|| tap.line.clone()), to: Side::Etcd })
@@ -147,7 +148,7 @@ async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxErr
 /// `UNAVAILABLE`, on which clients ask again.
 fn as_go_expects(
     answer: Result<Response<AnyBody>, BoxError>,
-) -> Result<Response<tonic::body::Body>, Infallible> {
+) -> Result<Response<tonic::body::Body>, BoxError> {
     Ok(match answer {
         Err(error) => tonic::Status::unavailable(error.to_string()).into_http(),
         Ok(it) if it.headers().contains_key("grpc-status") => {
