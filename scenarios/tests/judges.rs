@@ -372,7 +372,10 @@ fn writes_that_a_member_never_heard_of() {
 
 #[test]
 fn writes_that_were_stored_in_another_order() {
-    breaks(PROVEN, "in-another-order", "what was backed up can be restored");
+    // Chance decides which drills go through the log: with other keys, they are others.
+    let mut stories = (5..9).map(|keys| PROVEN.replace("5 keys", &format!("{keys} keys")));
+    let rule = "what was backed up can be restored".to_owned();
+    assert!(stories.any(|story| broken(&story, Some("in-another-order")).contains(&rule)));
 }
 
 #[test]

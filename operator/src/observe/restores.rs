@@ -371,10 +371,11 @@ impl Restores<'_> {
         match (status.phase, status.store, status.cluster) {
             (BackupPhase::Completed, Some(store), Some(cluster)) => {
                 let today = self.options().await?;
-                // About every other drill proves the log too; which one, the revision decides.
+                // About every other drill proves the log too; which one, the hash decides. Under steady writes, revisions
+                // may all be odd.
                 let through_log = self.is_drill()
                     && today.as_ref().is_some_and(|it| it.continuous.is_some())
-                    && status.revision.is_some_and(|it| it % 2 == 0);
+                    && status.hash.is_some_and(|it| it % 2 == 0);
                 // Keys that were good on that day may be gone.
                 let today = today.map(|it| it.store).filter(|it| it.is_same_place(&store));
                 Ok(RestoreSource {
