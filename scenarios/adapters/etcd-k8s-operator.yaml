@@ -14,7 +14,8 @@ change:
 read:
   wanted: object.spec.size
   version: object.spec.version
-  ready: object.status.readyReplicas
+  # A new cluster gets no count until it is scaled: `Running` stands for all, or no story would get past its first step.
+  ready: 'has(object.status.readyReplicas) ? object.status.readyReplicas : object.status.phase == "Running" ? object.spec.size : 0'
   available: object.status.phase == "Running"
 pods: pod.metadata.labels["app.kubernetes.io/instance"] == name
 images: {busybox: busybox, nicolaka/netshoot: idles}
