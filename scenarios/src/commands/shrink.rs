@@ -48,7 +48,7 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
     let mut tell = |tried: u32, smallest: &_| {
         let line = format!("{tried} tried, {} faults left", faults(smallest));
         progress.show(&line);
-        if !progress.is_seen() && tried % TOLD_EVERY == 0 {
+        if !progress.is_seen() && tried.is_multiple_of(TOLD_EVERY) {
             eprintln!("{line}");
         }
     };

@@ -114,6 +114,7 @@ mod tests {
     fn ran(verdict: &str, situations: &[(&str, u64)]) -> Attempt {
         let met = situations.iter().map(|(it, count)| ((*it).to_owned(), *count));
         Attempt {
+            broken: None,
             seed: 1,
             symptom: Symptom { verdict: verdict.to_owned(), what: String::new() },
             reason: None,

@@ -10,7 +10,8 @@ use simulator::kubernetes::api::resource::PODS;
 use super::{Run, Stopped};
 use crate::report::{Remarks, Verdict};
 
-const NOT_MODELLED: &str = "not modelled";
+/// The words of the simulation, and those of clients in Go for a kind that it does not serve.
+const NOT_MODELLED: [&str; 2] = ["not modelled", "no matches for kind"];
 
 /// Of a program's log: so many lines, and so many characters of each.
 const LAST_WORDS: (usize, usize) = (3, 500);
@@ -74,7 +75,8 @@ impl Run<'_> {
         let readings =
             all.filter(|(key, _)| *key != "read.memory").map(|(key, it)| (key, it.reading()));
         let told = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
-            let last = it.last?.unwrap_or_else(|why| why);
+            // 0 and `false` may be the truth of a cluster, but not of all pods.
+            let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
             Some(format!(
                 "adapter: `{key}` never said anything ({last}); `scenarios adapter` tries it"
             ))
@@ -119,9 +121,8 @@ impl Run<'_> {
             .flatten()
             .filter_map(|it| it["state"]["waiting"]["message"].as_str());
         let warnings = self.warnings().await.into_iter().map(|(_, message)| message);
-        warnings
-            .chain(waiting.map(str::to_owned))
-            .chain(trace)
-            .find_map(|text| Some(format!("{:.200}", &text[text.find(NOT_MODELLED)?..])))
+        warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
+            Some(format!("{:.200}", &text[NOT_MODELLED.iter().find_map(|it| text.find(it))?..]))
+        })
     }
 }

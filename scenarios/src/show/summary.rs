@@ -70,6 +70,7 @@ mod tests {
     fn a_story_that_fails_has_its_reason_and_its_line() {
         let symptom = Symptom { verdict: "safety".to_owned(), what: String::new() };
         let attempt = Attempt {
+            broken: None,
             seed: 7,
             symptom,
             reason: Some("a <b>\nc".to_owned()),

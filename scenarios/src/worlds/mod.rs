@@ -45,11 +45,11 @@ pub enum Ground {
         /// The etcd that pods run.
         program: EtcdBinary,
         /// The operator, unless it is this build's.
-        foreign: Option<Foreign>,
+        foreign: Option<Box<Foreign>>,
     },
     /// Namespaces of its own, and an operator's program.
     #[cfg(target_os = "linux")]
-    Serve { enclosure: Enclosure, foreign: Foreign },
+    Serve { enclosure: Enclosure, foreign: Box<Foreign> },
     Kube {
         options: KubeOptions,
         /// What the host offers.
@@ -115,7 +115,7 @@ pub fn enter_with(
     adapter: &Arc<Adapter>,
     (operator, beside): (&str, Option<&str>),
 ) -> Result<Entered, CannotBegin> {
-    let foreign = Foreign::find(adapter, operator, beside)?;
+    let foreign = Box::new(Foreign::find(adapter, operator, beside)?);
     if kind != WorldKind::Process {
         return enclosed(|enclosure| Ground::Serve { enclosure, foreign });
     }
@@ -173,7 +173,7 @@ impl Ground {
             Self::Sim => sim::run(request, tell),
             #[cfg(target_os = "linux")]
             Self::Process { enclosure, program, foreign } => {
-                process::run(enclosure, program, foreign.as_ref(), request, tell)
+                process::run(enclosure, program, foreign.as_deref(), request, tell)
             }
             #[cfg(target_os = "linux")]
             Self::Serve { enclosure, foreign } => serve::run(enclosure, foreign, request, tell),

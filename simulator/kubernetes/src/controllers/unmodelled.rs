@@ -11,10 +11,10 @@ use super::{
 };
 use crate::api::{
     ApiError, ApiServer, Changed, Resource,
-    resource::{DEPLOYMENTS, REPLICA_SETS},
+    resource::{DEPLOYMENTS, JOBS, REPLICA_SETS},
 };
 
-const KINDS: [&Resource; 2] = [&DEPLOYMENTS, &REPLICA_SETS];
+const KINDS: [&Resource; 3] = [&DEPLOYMENTS, &JOBS, &REPLICA_SETS];
 
 /// Warns on objects that nothing will come of.
 #[derive(Debug, Default)]

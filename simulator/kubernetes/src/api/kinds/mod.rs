@@ -13,6 +13,7 @@ mod disruption_budget;
 mod endpoint_slice;
 mod endpoints;
 mod event;
+mod job;
 mod kind;
 mod lease;
 mod limit_range;
@@ -80,6 +81,7 @@ built_ins! {
     deployment::DEPLOYMENTS,
     replica_set::REPLICA_SETS,
     stateful_set::STATEFUL_SETS,
+    job::JOBS,
     lease::LEASES,
     endpoint_slice::ENDPOINT_SLICES,
     event::EVENTS_V1,
