@@ -104,7 +104,9 @@ impl Objects {
                 .iter()
                 .chain([&adapter.read.wanted])
                 .filter_map(|it| it.number(&cluster))
-                .min(),
+                .min()
+                // That a stopped cluster keeps all its copies is a promise of ours; others keep one.
+                .map(|size| size.max(1)),
             cluster,
         })
     }
