@@ -12,8 +12,7 @@ use std::{
 };
 
 use simulator::{
-    etcd::Glance,
-    kubernetes::runtime::{HttpProbe, StartFailed},
+    kubernetes::runtime::StartFailed,
     net::BoxFuture,
     runtime::{Ended, Errand, Images, Process, Program, Start},
     world::World,
@@ -134,18 +133,6 @@ impl Process for Script {
 
     fn exited(&self) -> BoxFuture<i32> {
         self.errand.exited()
-    }
-
-    fn glance(&self) -> Option<Glance> {
-        None
-    }
-
-    fn grow_database(&self, _: u64) -> bool {
-        false
-    }
-
-    fn status_at_once(&self, _: &HttpProbe) -> Option<u16> {
-        None
     }
 
     fn logs(&self) -> Vec<String> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 use super::Process;
-use crate::{etcd::Glance, kubernetes::runtime::HttpProbe, net::BoxFuture};
+use crate::net::BoxFuture;
 
 /// A program that waits for SIGTERM.
 #[derive(Default)]
@@ -25,18 +25,6 @@ impl Process for Bystander {
             told.notified().await;
             0
         })
-    }
-
-    fn glance(&self) -> Option<Glance> {
-        None
-    }
-
-    fn grow_database(&self, _: u64) -> bool {
-        false
-    }
-
-    fn status_at_once(&self, _: &HttpProbe) -> Option<u16> {
-        None
     }
 
     fn logs(&self) -> Vec<String> {

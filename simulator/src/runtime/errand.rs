@@ -8,11 +8,7 @@ use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 
 use super::Process;
-use crate::{
-    etcd::Glance,
-    kubernetes::runtime::HttpProbe,
-    net::{BoxFuture, HostId, Net},
-};
+use crate::net::{BoxFuture, HostId, Net};
 
 /// Exit code of a process that ended by SIGTERM: 128 + 15.
 const TERMINATED: i32 = 143;
@@ -69,18 +65,6 @@ impl Process for Errand {
                 _ => std::future::pending().await,
             }
         })
-    }
-
-    fn glance(&self) -> Option<Glance> {
-        None
-    }
-
-    fn grow_database(&self, _: u64) -> bool {
-        false
-    }
-
-    fn status_at_once(&self, _: &HttpProbe) -> Option<u16> {
-        None
     }
 
     fn logs(&self) -> Vec<String> {

@@ -47,10 +47,14 @@ pub trait Process: Send {
     fn exited(&self) -> BoxFuture<i32>;
 
     /// What it would tell its clients now, if it is an etcd member that serves some.
-    fn glance(&self) -> Option<Glance>;
+    fn glance(&self) -> Option<Glance> {
+        None
+    }
 
     /// Makes the database that it serves this large, or with 0 as it was before; `false` when it serves none.
-    fn grow_database(&self, bytes: u64) -> bool;
+    fn grow_database(&self, _bytes: u64) -> bool {
+        false
+    }
 
     /// Flips a bit in the database that it serves, in something that nobody reads; `false` when it serves none.
     fn damage_database(&self) -> bool {
@@ -61,7 +65,9 @@ pub trait Process: Send {
     fn refresh_files(&self, _changed: BTreeMap<String, Vec<u8>>) {}
 
     /// The status of what it would answer right now; `None` where only asking can tell.
-    fn status_at_once(&self, probe: &HttpProbe) -> Option<u16>;
+    fn status_at_once(&self, _probe: &HttpProbe) -> Option<u16> {
+        None
+    }
 
     /// Files that it has left in the pod's scratch folders, by absolute path.
     fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
