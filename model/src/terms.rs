@@ -352,6 +352,7 @@ fn pod(picture: &Picture, slot: usize) -> Option<PodView> {
         ready: running && picture.leader.is_some(),
         withdrawn: None,
         resynced: false,
+        refreshed: true,
         started: running.then(|| since(picture)),
         joined: running,
         node: None,

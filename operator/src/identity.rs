@@ -337,6 +337,14 @@ impl Identity {
         cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
     }
 
+    /// Whether these are the IDs of member 0 and its cluster, where it has begun that alone. They stay when members come to
+    /// reach each other in another way.
+    #[must_use]
+    pub fn has_begun_alone(&self, member: u64, cluster: u64) -> bool {
+        let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
+        cluster == cluster_id(vec![member]) && [false, true].map(first).contains(&member)
+    }
+
     /// The token with which a backup becomes a cluster. In place of another cluster, it shares no ID and no
     /// data dir with that one, nor with another backup that was to take its place.
     #[must_use]

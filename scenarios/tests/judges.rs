@@ -263,6 +263,12 @@ fn an_object_of_somebody_else() {
     breaks(STORY, "adopts-anything", "what belongs to somebody else is left alone");
 }
 
+#[test]
+fn a_removed_member_that_serves_a_cluster_of_its_own() {
+    let story = include_str!("../files/first-member-begins-again.scenario");
+    breaks(story, "restart-is-forgotten", "a removed member never comes back");
+}
+
 fn fails(story: &str, planted: &str, expectation: &str) {
     let run = run(story, Some(planted));
     let reason = run["reason"].as_str().expect("a reason");
@@ -372,8 +378,9 @@ fn writes_that_a_member_never_heard_of() {
 
 #[test]
 fn writes_that_were_stored_in_another_order() {
-    // Chance decides which drills go through the log: with other keys, they are others.
-    let mut stories = (5..9).map(|keys| PROVEN.replace("5 keys", &format!("{keys} keys")));
+    // Chance decides which drills go through the log: with other keys, they are others. The one writer has every fourth.
+    let keys = [9, 13, 17, 21, 5].into_iter();
+    let mut stories = keys.map(|keys| PROVEN.replace("5 keys", &format!("{keys} keys")));
     let rule = "what was backed up can be restored".to_owned();
     assert!(stories.any(|story| broken(&story, Some("in-another-order")).contains(&rule)));
 }

@@ -1,18 +1,29 @@
 //! Removed members stay removed.
 //!
-//! Statement: an ID that was in the membership and left it is never in a later membership again.
+//! Statement: an ID that was in the membership and left it is never in a later membership again. Nor are clients led
+//! for longer than [`BOUND`] to a member of that ID that leads a cluster of its own.
 //! Source: etcd documentation, "runtime reconfiguration": a removed ID is removed for ever; zombie
 //! members after an upgrade (etcd #20967) broke exactly this.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use super::{Invariant, membership::Believed};
-use crate::Observation;
+use super::{Invariant, lasted, membership::Believed};
+use crate::{Observation, observation::Pod};
+
+/// Time that an operator has to end such a member: a kubelet starts it, and asks nobody.
+pub const BOUND: Duration = Duration::from_secs(20);
 
 /// Remembers, by cluster ID, how far the log was and who was a member then.
 #[derive(Default)]
 pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, Known>,
+    /// Since when one that was removed serves by itself.
+    serves_since: Option<Duration>,
+    /// Whether that was told: how long it lasts is evidence once.
+    told: bool,
 }
 
 #[derive(Default)]
@@ -32,9 +43,41 @@ impl Invariant for RemovedStaysRemoved {
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
+        self.is_listed_again(look).or_else(|| self.serves_alone(look))
+    }
+}
+
+impl RemovedStaysRemoved {
+    fn serves_alone(&mut self, look: &Observation) -> Option<String> {
+        let is_back = |pod: &&Pod| {
+            pod.member.as_ref().is_some_and(|member| {
+                let known = self.clusters.get(&member.cluster);
+                member.leader == member.id
+                    && known.is_some_and(|it| it.removed.contains(&member.id))
+            })
+        };
+        let mut serving = look.pods.iter().filter(|pod| pod.ready && !pod.deleting);
+        let Some(pod) = serving.find(is_back).filter(|_| !look.hindered) else {
+            (self.serves_since, self.told) = (None, false);
+            return None;
+        };
+        let since = *self.serves_since.get_or_insert(look.at);
+        if self.told || look.at.saturating_sub(since) <= BOUND {
+            return None;
+        }
+        self.told = true;
+        let lasted = lasted(since, look.at, BOUND);
+        Some(format!("{} was removed, and served a cluster of its own {lasted}", pod.name))
+    }
+
+    fn is_listed_again(&mut self, look: &Observation) -> Option<String> {
         let cluster = look.members().next()?.cluster;
         let known = self.clusters.entry(cluster).or_default();
         let now = known.believed.next(look)?.ids();
+        if now.len() == 1 && now.is_subset(&known.removed) {
+            // That is not the membership, but the word of one who serves alone.
+            return None;
+        }
         known.removed.extend(known.members.difference(&now));
         known.members = now;
         let back = known.removed.intersection(&known.members).next()?;
@@ -54,6 +97,23 @@ mod tests {
         assert_eq!(rule.judge(&look(2, 11, &[voter(1)], &[1])), None);
         let evidence = rule.judge(&look(3, 12, &[voter(1), voter(2)], &[1])).expect("a violation");
         assert!(evidence.contains("2 was removed"), "{evidence}");
+    }
+
+    #[test]
+    fn one_that_serves_a_cluster_of_its_own_for_long_is_a_violation() {
+        let mut rule = RemovedStaysRemoved::default();
+        assert_eq!(rule.judge(&look(1, 10, &[voter(1), voter(2)], &[1, 2])), None);
+        assert_eq!(rule.judge(&look(2, 11, &[voter(2)], &[2])), None);
+        let beside = |at| {
+            let mut both = look(at, 11, &[voter(2)], &[2]);
+            both.pods.extend(look(at, 3 + at, &[voter(1)], &[1]).pods);
+            both
+        };
+        assert_eq!(rule.judge(&beside(2)), None);
+        assert_eq!(rule.judge(&beside(22)), None);
+        let evidence = rule.judge(&beside(23)).expect("a violation");
+        assert!(evidence.starts_with("demo-0 was removed, and served a cluster of its own for 21"));
+        assert_eq!(rule.judge(&beside(24)), None, "it is told once");
     }
 
     #[test]

@@ -135,7 +135,7 @@ async fn reconcile(backup: Arc<EtcdBackup>, context: Arc<Context>) -> Result<Req
     let name = &backup.spec.cluster_ref.name;
     let written = context.clusters.get(&ObjectRef::new(name).within(&namespace));
     let set = context.stores.stateful_set(name, &namespace);
-    let goes_by = written.as_deref().map(|it| for_backups(it, set.as_ref()));
+    let goes_by = written.as_deref().map(|it| for_backups(it, set.as_deref()));
     let cluster = goes_by.as_ref().map(|it| &*it.cluster);
     let pod = context.pod_of(&backup, &namespace);
     let cluster_id = context.cluster_id(&backup, cluster).await?;

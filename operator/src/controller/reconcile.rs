@@ -44,12 +44,12 @@ pub(super) async fn run(
     context.filled.clone().await?;
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     let set = context.stores.stateful_set(&name, &namespace);
-    if let Some(other) = other_operator(cluster, set.as_ref(), &context.stores.claims) {
+    if let Some(other) = other_operator(cluster, set.as_deref(), &context.stores.claims) {
         let words = other.in_words(&namespace, &name);
         announce::left_alone(context, cluster, words).await;
         return Ok(Requeue::requeue(LEFT_ALONE));
     }
-    let done = match followed(cluster, set.as_ref()) {
+    let done = match followed(cluster, set.as_deref()) {
         Ok(followed) => rounds(&followed, context).await,
         Err(invalid) => Err(invalid.into()),
     };

@@ -349,9 +349,9 @@ fn touched<K>(
     stream: impl Stream<Item = Result<Packed<K>, watcher::Error>> + Send + 'static,
 ) -> BoxStream<'static, Result<Touched, watcher::Error>>
 where
-    K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + 'static,
+    K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
-    undisturbed(stream).map_ok(|object| touch(object.unpack().meta().clone())).boxed()
+    undisturbed(stream).map_ok(|object| touch(object.read().meta().clone())).boxed()
 }
 
 fn touch(metadata: ObjectMeta) -> Touched {

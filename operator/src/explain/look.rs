@@ -52,10 +52,10 @@ pub async fn explain(
     })?;
     let stores = stores(&backend.kube, namespace).await?;
     let set = stores.stateful_set(name, namespace);
-    if let Some(other) = other_operator(&cluster, set.as_ref(), &stores.claims) {
+    if let Some(other) = other_operator(&cluster, set.as_deref(), &stores.claims) {
         return Err(ExplainFailed::OtherOperator(other.in_words(namespace, name)));
     }
-    let followed = followed(&cluster, set.as_ref())?;
+    let followed = followed(&cluster, set.as_deref())?;
     let identity = identity(&followed.cluster, domain)?;
     let certificates = in_force(&backend.kube, &identity).await;
     let certificates = certificates.map_err(failed_to_read("its certificates".to_owned()))?;

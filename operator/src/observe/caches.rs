@@ -16,10 +16,9 @@ use k8s_openapi::api::{
     policy::v1::PodDisruptionBudget,
 };
 use kube::{
-    Api, Client, Resource, ResourceExt,
+    Api, Client, ResourceExt,
     runtime::reflector::{ObjectRef, Store},
 };
-use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::Notify;
 
 use super::{
@@ -30,6 +29,7 @@ use super::{
 use crate::{
     api::{EtcdCluster, EtcdUser},
     identity::{Identity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    object::Namespaced,
     resources::{follow_pod::follow_pod_name, tls},
 };
 
@@ -134,19 +134,19 @@ impl Stores {
     /// A pod of the cluster that is no member's.
     #[must_use]
     pub fn agent_pod(&self, name: &str, identity: &Identity) -> Option<AgentPod> {
-        let pod = get(&self.pods, name, &identity.namespace)?;
-        views::owned(&pod, identity).then(|| agent_pod(&pod))
+        let pod = read(&self.pods, name, &identity.namespace)?;
+        views::owned(&*pod, identity).then(|| agent_pod(&pod))
     }
 
     /// The pod that stores every write of the cluster.
     pub(crate) fn follower(&self, identity: &Identity) -> Option<Follower> {
-        let pod = get(&self.pods, &follow_pod_name(identity), &identity.namespace)?;
-        views::owned(&pod, identity).then(|| Follower::of(&pod))
+        let pod = read(&self.pods, &follow_pod_name(identity), &identity.namespace)?;
+        views::owned(&*pod, identity).then(|| Follower::of(&pod))
     }
 
     /// The StatefulSet of that name, whoever owns it.
-    pub(crate) fn stateful_set(&self, name: &str, namespace: &str) -> Option<StatefulSet> {
-        get(&self.stateful_sets, name, namespace)
+    pub(crate) fn stateful_set(&self, name: &str, namespace: &str) -> Option<Arc<StatefulSet>> {
+        read(&self.stateful_sets, name, namespace)
     }
 
     /// Whether a pod reads a snapshot of the cluster, or stores one.
@@ -235,7 +235,7 @@ impl Stores {
     #[must_use]
     pub fn pods_of(&self, identity: &Identity) -> BTreeMap<u32, PodView> {
         let namespace = identity.namespace.as_str();
-        views::pods(identity, |name| get(&self.pods, name, namespace))
+        views::pods(identity, |name| read(&self.pods, name, namespace))
     }
 }
 
@@ -264,8 +264,15 @@ pub(crate) async fn with_unseen<'a>(
 
 fn get<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<K>
 where
-    K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Clone + 'static,
+    K: Namespaced + Send + Sync + 'static,
 {
-    let found = store.get(&ObjectRef::new(name).within(namespace));
-    found.map(|found| found.unpack())
+    read(store, name, namespace).map(Arc::unwrap_or_clone)
+}
+
+/// The same for who only looks at it.
+fn read<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<Arc<K>>
+where
+    K: Namespaced + Send + Sync + 'static,
+{
+    store.get(&ObjectRef::new(name).within(namespace)).map(|found| found.read())
 }

@@ -12,7 +12,10 @@ use std::{
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{Connections, Host, Membership, Observed, PodView, corruption::corruption, others};
+use super::{
+    Connections, Host, Membership, Observed, PodView, corruption::corruption, others,
+    second_cluster,
+};
 use crate::{
     backend::Dial,
     causes::chain,
@@ -55,7 +58,11 @@ pub async fn observe(
         pod.misconfigured = connections.is_locked(pod);
         pod.restart_asked &= !all_ask;
     }
+    let doubted = second_cluster::ask(identity, &mut observed, dial, connections).await;
     observed.membership = membership(&observed, dial, connections).await;
+    if let Some(list) = doubted {
+        observed.compare_first_member(&list);
+    }
     observed.corruption = corruption(&observed, dial, connections).await;
     let unreached = others::unreached(&observed, dial, connections).await;
     observed.others.reach_is_unknown = unreached.is_none();

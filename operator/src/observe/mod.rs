@@ -22,6 +22,7 @@ mod packed;
 mod refusals;
 mod restores;
 mod saved;
+mod second_cluster;
 mod strangers;
 mod views;
 
@@ -66,6 +67,7 @@ pub use packed::{Packed, Packer};
 pub use refusals::refusal;
 pub use restores::{BEFORE_RESTORE, First, RestoreView, Restores};
 pub(crate) use restores::{before_restore, first_data, has_begun};
+pub(crate) use second_cluster::may_have_first_file;
 pub(crate) use strangers::other_operator;
 pub use strangers::{EarlierCluster, Stranger, foreign_pods, strangers};
 pub(crate) use views::{capacity, is_owned_by, lasting_size, requested};
@@ -85,6 +87,8 @@ pub struct Observed {
     pub config: Option<BTreeMap<String, String>>,
     /// What each pod's member says of itself, by ordinal; absent for pods without an address.
     pub reports: BTreeMap<u32, Result<MemberReport, String>>,
+    /// ID of the first member, where it has begun an empty cluster of its own. Its word is not among the reports.
+    pub second_cluster: Option<u64>,
     /// What each member says of its database, by ordinal, of those that answer.
     pub databases: BTreeMap<u32, Database>,
     /// Whether less and less of them is in use: a compaction is at work.
@@ -189,6 +193,8 @@ pub struct PodView {
     pub joined: bool,
     /// Whether it was changed for the kubelet to look at it again.
     pub resynced: bool,
+    /// Whether it was changed for the kubelet to bring its configuration file.
+    pub refreshed: bool,
     /// The node that it was given to.
     pub node: Option<String>,
     /// Times its container was started again.

@@ -6,16 +6,25 @@
 //!
 //! A StatefulSet in fields takes four times as much memory as its text, since most of its fields are
 //! not set, and nearly all of the text is said in every other StatefulSet. An operator that looks after a
-//! thousand clusters has ten thousand such objects, and reads each once in eight seconds.
+//! thousand clusters has ten thousand such objects, and reads each once in eight seconds. Those of a
+//! cluster that is changing it reads ten times a second, so the few that were read last stay unpacked.
 
 use std::{
+    any::Any,
     borrow::Cow,
+    collections::VecDeque,
     marker::PhantomData,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use kube::{Resource, ResourceExt, runtime::reflector::Lookup};
 use serde::{Serialize, de::DeserializeOwned};
+
+/// Objects of a kind that stay unpacked: the pods of the largest cluster, and a few more.
+const UNPACKED: usize = 16;
 
 /// An object of kind `K`, as compressed text.
 #[derive(Clone, Debug)]
@@ -23,15 +32,26 @@ pub struct Packed<K> {
     name: Box<str>,
     namespace: Option<Box<str>>,
     packed: Box<[u8]>,
-    /// What of its text need not be said again.
-    example: Arc<[u8]>,
+    /// Tells it from all others of its packer.
+    number: u64,
+    common: Arc<Common>,
     kind: PhantomData<fn() -> K>,
+}
+
+/// What the objects of a packer share.
+#[derive(Debug)]
+struct Common {
+    /// What of their text need not be said again.
+    example: Box<[u8]>,
+    /// Those that were read last, by number; the latest first.
+    unpacked: Mutex<VecDeque<(u64, Arc<dyn Any + Send + Sync>)>>,
 }
 
 /// Packs objects of one kind. The first one is the example for those that follow.
 #[derive(Debug, Default)]
 pub struct Packer {
-    example: OnceLock<Arc<[u8]>>,
+    common: OnceLock<Arc<Common>>,
+    count: AtomicU64,
 }
 
 impl Packer {
@@ -41,12 +61,15 @@ impl Packer {
     /// Never: Kubernetes' types have no map whose keys are not text, all that JSON cannot say.
     pub fn pack<K: Resource<DynamicType = ()> + Serialize>(&self, object: &K) -> Packed<K> {
         let text = serde_json::to_vec(object).expect("an object of Kubernetes has a text");
-        let example = self.example.get_or_init(|| text.as_slice().into());
+        let common = self.common.get_or_init(|| {
+            Arc::new(Common { example: text.as_slice().into(), unpacked: Mutex::default() })
+        });
         Packed {
             name: object.name_any().into(),
             namespace: object.meta().namespace.clone().map(Into::into),
-            packed: lz4_flex::block::compress_prepend_size_with_dict(&text, example).into(),
-            example: Arc::clone(example),
+            packed: lz4_flex::block::compress_prepend_size_with_dict(&text, &common.example).into(),
+            number: self.count.fetch_add(1, Ordering::Relaxed),
+            common: Arc::clone(common),
             kind: PhantomData,
         }
     }
@@ -65,11 +88,31 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
     /// Never: the text was written from the same type.
     #[must_use]
     pub fn unpack(&self) -> K {
-        let text =
-            lz4_flex::block::decompress_size_prepended_with_dict(&self.packed, &self.example);
+        let text = lz4_flex::block::decompress_size_prepended_with_dict(
+            &self.packed,
+            &self.common.example,
+        );
         let object = text.map(|text| serde_json::from_slice(&text));
         let object = object.expect("what was packed can be unpacked");
         object.expect("the text of an object can be read")
+    }
+
+    /// The same, unpacked only if it was not read lately.
+    pub(crate) fn read(&self) -> Arc<K>
+    where
+        K: Send + Sync + 'static,
+    {
+        let lock = || self.common.unpacked.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = {
+            let mut unpacked = lock();
+            let place = unpacked.iter().position(|(number, _)| *number == self.number);
+            place.and_then(|place| unpacked.remove(place)?.1.downcast().ok())
+        };
+        let object: Arc<K> = known.unwrap_or_else(|| Arc::new(self.unpack()));
+        let mut unpacked = lock();
+        unpacked.truncate(UNPACKED - 1);
+        unpacked.push_front((self.number, object.clone()));
+        object
     }
 }
 
@@ -130,6 +173,23 @@ mod tests {
         assert_eq!(packed.unpack(), set);
         assert_eq!(packed.name().as_deref(), Some("a"));
         assert_eq!(Lookup::namespace(&packed).as_deref(), Some("b"));
+    }
+
+    #[test]
+    fn what_was_read_lately_stays_unpacked_and_is_not_taken_for_its_successor() {
+        let packer = Packer::default();
+        let version = |replicas: usize| {
+            let set = json!({"metadata": {"name": "a"}, "status": {"replicas": replicas}});
+            packer.pack(&serde_json::from_value::<StatefulSet>(set).unwrap())
+        };
+        let first = version(0);
+        let read = first.read();
+        assert!(Arc::ptr_eq(&read, &first.read()));
+        for later in (1..=UNPACKED).map(version) {
+            assert_eq!(*later.read(), later.unpack());
+        }
+        assert_eq!(Arc::strong_count(&read), 1, "it has made room");
+        assert_eq!(first.read(), read);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Owns: where in an object each part of the picture is found.
 //! Always holds: what an object does not say is absent from the picture, never made up.
 
-use std::collections::BTreeMap;
+use std::{borrow::Borrow, collections::BTreeMap};
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -22,7 +22,7 @@ use crate::{
     quantity,
     resources::{
         data_of::DATA_OF,
-        pod::{CONTAINER, RESYNC_ANNOTATION, TEMPLATE_HASH},
+        pod::{CONTAINER, REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH},
         rendering,
         stateful_set::{BACKED_UP, KEPT, KEPT_CLAIM, REPLACES, RESTORED},
         tls,
@@ -30,14 +30,14 @@ use crate::{
 };
 
 /// The members' pods by ordinal. One that a deleted cluster of the same name has left is another's.
-pub(super) fn pods(
+pub(super) fn pods<P: Borrow<Pod>>(
     identity: &Identity,
-    named: impl Fn(&str) -> Option<Pod>,
+    named: impl Fn(&str) -> Option<P>,
 ) -> BTreeMap<u32, PodView> {
     let is_ours = |it: &Pod| it.labels().get(CLUSTER_UID) == Some(&identity.uid);
     let found = (0..=MAX_SIZE).filter_map(|ordinal| {
-        let it = named(&identity.member(ordinal)).filter(is_ours)?;
-        Some((ordinal, pod(&it)))
+        let it = named(&identity.member(ordinal)).filter(|it| is_ours(it.borrow()))?;
+        Some((ordinal, pod(it.borrow())))
     });
     found.collect()
 }
@@ -66,6 +66,7 @@ fn pod(pod: &Pod) -> PodView {
             .map(|time| time.0),
         joined: container.is_some_and(|container| container.started == Some(true)),
         resynced: pod.annotations().contains_key(RESYNC_ANNOTATION),
+        refreshed: pod.annotations().contains_key(REFRESH_ANNOTATION),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         restarts: container
             .map_or(0, |container| u32::try_from(container.restart_count).unwrap_or(0)),

@@ -170,6 +170,8 @@ pub enum Restart {
     Standoff,
     /// It trusts no certificate that anybody still has.
     Locked,
+    /// Its member was removed, and has begun an empty cluster of its own.
+    SecondCluster,
 }
 
 /// Why a member is removed.
@@ -249,7 +251,7 @@ impl Restart {
             Self::Requested => "PodRestarted",
             Self::Fenced => "MemberFenced",
             Self::Released => "MemberReleased",
-            Self::EarlierMember => "StalePodRestarted",
+            Self::EarlierMember | Self::SecondCluster => "StalePodRestarted",
             Self::VolumeGone => "PodWithoutVolumeRestarted",
             Self::ForceNewCluster => "RecoveryStarted",
             Self::RecoveryOver => "RecoveryFinished",
@@ -276,6 +278,7 @@ impl fmt::Display for Restart {
             Self::Stranded => "it is isolated from the other members",
             Self::Standoff => "it and another member wait for each other to start",
             Self::Locked => "it trusts no certificate that anybody still has",
+            Self::SecondCluster => "its member was removed, and serves an empty cluster of its own",
         })
     }
 }

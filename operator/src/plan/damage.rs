@@ -32,6 +32,8 @@ pub enum Damage {
     Said(LastWords),
     /// It differs from a majority: by its alarm CORRUPT, or where that names nobody, by a comparison.
     Corrupt,
+    /// It has started with its first configuration file on an empty disk.
+    BegunAgain,
 }
 
 impl fmt::Display for Damage {
@@ -42,6 +44,7 @@ impl fmt::Display for Damage {
             Self::VolumeUnreachable => f.write_str("its volume is bound to a node that is no more"),
             Self::Said(words) => words.fmt(f),
             Self::Corrupt => f.write_str("its data differs from the others'"),
+            Self::BegunAgain => f.write_str("it has begun an empty cluster of its own"),
         }
     }
 }
@@ -60,6 +63,9 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     if let Some(report) = observed.report_of(id) {
         let is_corrupt = report.has_corrupt_alarm() || observed.corruption.is_of(id);
         return is_corrupt.then_some(Damage::Corrupt);
+    }
+    if observed.second_cluster == Some(id) {
+        return Some(Damage::BegunAgain);
     }
     let claim = observed.claims.get(&ordinal);
     let before = observed.recorded(id);

@@ -21,6 +21,7 @@ mod downgrade;
 mod evacuate;
 mod fence;
 mod follow;
+mod founder;
 mod gate;
 mod grow;
 mod in_place;
@@ -111,7 +112,8 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         return Plan::default();
     }
     let plan = for_members(desired, observed, now);
-    let tasks = backups::tasks(desired, observed, &plan, now);
+    let mut tasks = backups::tasks(desired, observed, &plan, now);
+    tasks.extend(founder::refresh_config(desired, observed, now));
     let keeps_template = maintenance::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {

@@ -61,6 +61,13 @@ pub enum Task {
     },
     /// Find out whether this cluster, made for a drill, has all that was backed up.
     CompareWithBackup(String),
+    /// Change the first member's pod in a way that matters to nobody, so that the kubelet brings its configuration file now.
+    RefreshConfig {
+        /// Its name.
+        pod: String,
+        /// Its UID.
+        uid: String,
+    },
 }
 
 /// What a backup is for.
@@ -80,7 +87,7 @@ impl Task {
     /// Whether it prepares a change of the cluster, or takes one back.
     pub(super) fn is_for_members(&self) -> bool {
         match self {
-            Self::StopRestore { .. } => true,
+            Self::StopRestore { .. } | Self::RefreshConfig { .. } => true,
             Self::BackUp { why, .. } => {
                 !matches!(why, BackupReason::Schedule(_) | BackupReason::Log(_))
             }
@@ -105,6 +112,9 @@ impl fmt::Display for Task {
                     f,
                     "create EtcdCluster {cluster}, to prove that EtcdBackup {backup} can be restored"
                 )
+            }
+            Self::RefreshConfig { pod, .. } => {
+                write!(f, "annotate pod {pod}: its configuration file has changed")
             }
             Self::RecordDrill(_) => f.write_str("update status.backup.drill"),
             Self::EndDrill { cluster, .. } => {

@@ -6,7 +6,7 @@
 //! root file system; what the user says of pods never overrides what makes them members.
 //! Deliberately does not know: which member the pod will be.
 
-use std::collections::BTreeMap;
+use std::{cell::RefCell, collections::BTreeMap};
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Map, Value, json};
@@ -40,6 +40,14 @@ pub(crate) fn wake_up(uid: &str, revision: &str) -> Value {
     annotated(uid, revision, json!({RESYNC_ANNOTATION: "true"}))
 }
 
+/// The annotation that has the kubelet bring the first member its second configuration file.
+pub(crate) const REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
+
+/// The change that sets it, of that pod in whatever state.
+pub(crate) fn refresh(uid: &str) -> Value {
+    json!({"metadata": {"uid": uid, "annotations": {REFRESH_ANNOTATION: "true"}}})
+}
+
 /// The change that has exactly that pod run another image.
 pub(crate) fn use_image(uid: &str, revision: &str, image: &str) -> Value {
     json!({
@@ -58,6 +66,26 @@ const USER: u32 = 65532;
 /// file. Who the members are is not part of it: that changes without restarts.
 #[must_use]
 pub fn template_hash(desired: &Desired) -> String {
+    HASHED.with_borrow_mut(|hashed| {
+        if let Some((_, hash)) = hashed.iter().find(|(known, _)| known == desired) {
+            return hash.clone();
+        }
+        let hash = hash_of_template(desired);
+        hashed.truncate(REMEMBERED - 1);
+        hashed.insert(0, (desired.clone(), hash.clone()));
+        hash
+    })
+}
+
+thread_local! {
+    /// The last hashes, with all that each was made from. Every round of a reconcile asks for one, mostly for the same, and
+    /// to render the pod for it was an eighth of the operator's work.
+    static HASHED: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
+}
+
+const REMEMBERED: usize = 4;
+
+fn hash_of_template(desired: &Desired) -> String {
     let mut hash = Sha1::new();
     hash.update(rendered(desired, BTreeMap::new()).to_string());
     hash.update(member_config::settings(desired));

@@ -5,6 +5,7 @@ mod copies;
 mod downgrade;
 mod explain;
 mod fence;
+mod founder;
 mod others;
 mod peers;
 mod properties;

@@ -364,6 +364,12 @@ pub(super) static PLANTS: &[Plant] = &[
         how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
     },
     Plant {
+        name: "restart-is-forgotten",
+        story: "takes the deletion of a pod that timed out as done: whatever runs in it goes on",
+        calls: &["DELETE pods"],
+        how: PretendAfter(0),
+    },
+    Plant {
         name: "heeds-no-pause",
         story: "goes on with a cluster whose user has paused it, to look at it in peace",
         calls: NONE,

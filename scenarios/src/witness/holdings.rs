@@ -133,17 +133,23 @@ impl Objects {
         let cluster = stay.max_by_key(|(_, it)| it.applied).map(|(_, it)| it.cluster);
         let of_it = glances.into_iter().map(|(_, it)| it);
         let of_it = of_it.filter(|it| cluster.is_none_or(|cluster| it.cluster == cluster));
-        let members = of_it.max_by_key(|it| it.applied).map(|it| it.members);
+        let of_it: Vec<Glance> = of_it.collect();
+        let (astray, sound): (Vec<_>, Vec<_>) = of_it.iter().partition(|it| is_astray(it, &of_it));
+        let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
+        let mut volumes = self.look_at_volumes(pods);
+        for volume in &mut volumes {
+            volume.data.retain(|data| astray.iter().all(|it| it.id != data.member));
+        }
         let ids = |learners: bool| {
-            let members = members.iter().flatten();
+            let members = members.into_iter().flatten();
             let chosen = members.filter(move |(_, _, learner)| *learner == learners);
             chosen.map(|(id, ..)| *id).collect::<BTreeSet<u64>>()
         };
         Holdings {
             wanted: wanted.filter(|_| !is_going(&self.cluster)),
-            voters: members.as_ref().map(|_| ids(false)),
+            voters: members.map(|_| ids(false)),
             learners: ids(true),
-            volumes: self.look_at_volumes(pods),
+            volumes,
         }
     }
 
@@ -196,6 +202,18 @@ impl Objects {
         let mut pods = self.pods.iter().filter(|pod| !is_going(pod));
         pods.any(|pod| claims_of(pod).any(|it| it == claim))
     }
+}
+
+/// Whether a member's log is another one than that of the others, so that it is no copy: it does not know somebody whom
+/// one knows that has applied no more, and one that has applied no less. No ID leaves a membership and comes back.
+fn is_astray(member: &Glance, all: &[Glance]) -> bool {
+    let knows = |it: &Glance, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
+    let mut earlier = all.iter().filter(|it| it.applied <= member.applied);
+    earlier.any(|before| {
+        let later = || all.iter().filter(|it| it.applied >= member.applied && it.id != before.id);
+        let mut unknown = before.members.iter().filter(|(id, ..)| !knows(member, *id));
+        unknown.any(|(id, ..)| later().any(|it| knows(it, *id)))
+    })
 }
 
 /// The claims that a pod uses.
@@ -262,5 +280,29 @@ mod tests {
         let node = |name: &str| json!({"metadata": {"labels": {"kubernetes.io/hostname": name}}});
         assert!(matches(&node("a"), &term));
         assert!(!matches(&node("b"), &term));
+    }
+
+    #[test]
+    fn a_member_that_lags_is_a_copy_and_one_with_another_log_is_not() {
+        let glance = |id, applied, knows: &[u64]| Glance {
+            cluster: 7,
+            id,
+            leader: 2,
+            term: 3,
+            learner: false,
+            applied,
+            revision: 1,
+            database: 0,
+            version: String::new(),
+            members: knows.iter().map(|id| (*id, String::new(), false)).collect(),
+        };
+        let astray = |applied| {
+            let all =
+                [glance(1, applied, &[1, 3]), glance(2, 9, &[1, 2, 3]), glance(3, 9, &[1, 2, 3])];
+            all.each_ref().map(|it| is_astray(it, &all))
+        };
+        assert_eq!(astray(9), [true, false, false]);
+        assert_eq!(astray(8), [false; 3], "it may not have heard of the other yet");
+        assert_eq!(astray(10), [false; 3], "it may have heard that the other has left");
     }
 }

@@ -112,6 +112,8 @@ impl Life {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("operator")
+            // As on the main thread of its own program: a reconcile of a debug build takes 2 MiB.
+            .thread_stack_size(8 << 20)
             .enable_all()
             .build()?;
         *life.ended.lock() = None;

@@ -1,0 +1,109 @@
+//! A first member that has begun its cluster a second time.
+//!
+//! Owns: how it is told from the real one. It has the IDs that it had, so its list would pass for the membership, and all
+//! who have the data for leftovers.
+//! Always holds: its list lacks voters, and something else speaks against it. A lone member that is real leads, and has
+//! removed the others itself, or was recovered and says so in its name.
+//! Deliberately does not know: one that is still a member while all others are silent; nothing tells that from a cluster
+//! that was made smaller.
+
+use super::{Connections, Observed, PodView};
+use crate::{
+    backend::Dial,
+    causes::chain,
+    etcd::{Member, MemberReport, WANTS_LOGIN},
+    identity::Identity,
+};
+
+/// The term in which the first member leads, until it ends or another one takes over.
+const FIRST_TERM: u64 = 2;
+
+/// Whether this pod of the first member may be the one in which it began. In a later one it went on with its data.
+pub(crate) fn may_have_first_file(pod: &PodView, report: &MemberReport) -> bool {
+    report.term <= FIRST_TERM || pod.restarts > 0
+}
+
+/// Asks a first member that is doubted for its list, before anybody is asked for the membership. One that is alone by it is
+/// taken out of the picture at once.
+pub(super) async fn ask(
+    identity: &Identity,
+    observed: &mut Observed,
+    dial: &dyn Dial,
+    connections: &Connections,
+) -> Option<Vec<Member>> {
+    let pod = observed.pods.get(&0).filter(|_| observed.doubts_first_member(identity))?;
+    let list = match connections.to(dial, pod).await {
+        Ok(client) => client.membership().await.map_err(|failed| chain(&failed)),
+        Err(why) => Err(why),
+    };
+    match &list {
+        Ok(list) => observed.hear_first_member(identity, list),
+        // It must not be believed when it is asked again a moment later.
+        Err(why) if why != WANTS_LOGIN && observed.answer_of(0).is_some_and(leads) => {
+            observed.pass_over_first_member(why.clone());
+        }
+        Err(_) => {}
+    }
+    list.ok()
+}
+
+fn leads(report: &MemberReport) -> bool {
+    report.leader == Some(report.member_id)
+}
+
+impl Observed {
+    /// Whether the first member leads although it has left, or although another one is ahead of it; or follows after it
+    /// has started again in its first pod.
+    #[must_use]
+    pub fn doubts_first_member(&self, identity: &Identity) -> bool {
+        let (Some(pod), Some(first)) = (self.pods.get(&0), self.answer_of(0)) else {
+            return false;
+        };
+        let has_founded = || identity.has_begun_alone(first.member_id, first.cluster_id);
+        if !leads(first) {
+            // The real leader finds it within a second, and takes its entries for its own where their terms are the same.
+            return first.leader.is_some() && pod.refreshed && pod.restarts > 0 && has_founded();
+        }
+        let has_left = !self.status.members.is_empty() && self.recorded(first.member_id).is_none();
+        // A leader has every entry that anybody has applied (Raft, 5.4, Leader Completeness).
+        let is_ahead = |other: &MemberReport| {
+            let has_later_leader = other.leader.is_some() && other.term > first.term;
+            (other.applied_index > first.raft_index || has_later_leader)
+                && other.cluster_id == first.cluster_id
+                && self.recorded(other.member_id).is_some()
+        };
+        let others = self.pods.range(1..).filter(|(_, pod)| !pod.terminating);
+        let mut others = others.filter_map(|(ordinal, _)| self.answer_of(*ordinal));
+        (has_left && may_have_first_file(pod, first) || others.any(is_ahead)) && has_founded()
+    }
+
+    /// Takes in the list of a first member that is doubted.
+    pub fn hear_first_member(&mut self, identity: &Identity, list: &[Member]) {
+        if let [alone] = list
+            && identity.recovery_of_name(&alone.name).is_none()
+        {
+            self.disown_first_member();
+        }
+    }
+
+    /// Holds that list against the membership, which was read after it. Whoever votes was added long before: a member that
+    /// has not heard of him has other entries in that place of its log.
+    pub fn compare_first_member(&mut self, list: &[Member]) {
+        let mut voters = self.membership.members().into_iter().flatten().filter(|it| !it.learner);
+        if voters.any(|voter| list.iter().all(|listed| listed.id != voter.id)) {
+            self.disown_first_member();
+        }
+    }
+
+    fn disown_first_member(&mut self) {
+        if let Some(report) = self.answer_of(0) {
+            self.second_cluster = Some(report.member_id);
+            self.pass_over_first_member("it has begun an empty cluster of its own".to_owned());
+        }
+    }
+
+    fn pass_over_first_member(&mut self, why: String) {
+        self.reports.insert(0, Err(why));
+        self.databases.remove(&0);
+    }
+}
