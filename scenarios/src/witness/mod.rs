@@ -165,7 +165,7 @@ impl Witness {
             | "PUT statefulsets"
             | "PUT statefulsets/scale" => {
                 let wanted: Value = serde_json::from_slice(sent).ok()?;
-                let replicas = wanted["spec"]["replicas"].as_u64()?;
+                let replicas = replicas(&wanted)?;
                 let set =
                     self.world.with_api(|api| api.get(&STATEFUL_SETS, aim.namespace, aim.name))?;
                 if replicas >= set["spec"]["replicas"].as_u64()? {
@@ -200,6 +200,15 @@ impl Objects {
         let going = self.claims.iter().filter(|it| all || is_going(it));
         self.lost_with(going.map(|it| name(it)).filter(|it| claims.contains(it)))
     }
+}
+
+/// The pods that an object asks for, or a patch of any kind.
+fn replicas(sent: &Value) -> Option<u64> {
+    let Some(operations) = sent.as_array() else {
+        return sent["spec"]["replicas"].as_u64();
+    };
+    let mut writes = operations.iter().filter(|it| it["op"] == "add" || it["op"] == "replace");
+    writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
 }
 
 /// Whether somebody's configuration tells it to leave all other members behind.
@@ -298,6 +307,15 @@ mod tests {
         let sent = Bytes::from_static(&[0, 0, 0, 0, 3, 0x08, 0xac, 0x02]);
         assert_eq!(removed(&sent), Some(300));
         assert_eq!(removed(&Bytes::from_static(&[0, 0, 0, 0, 0])), None);
+    }
+
+    #[test]
+    fn replicas_are_read_off_objects_and_json_patches() {
+        let set =
+            |op, value| serde_json::json!({"op": op, "path": "/spec/replicas", "value": value});
+        assert_eq!(replicas(&serde_json::json!({"spec": {"replicas": 3}})), Some(3));
+        assert_eq!(replicas(&[set("test", 5), set("replace", 3)].into()), Some(3));
+        assert_eq!(replicas(&[set("test", 5)].into()), None);
     }
 
     #[test]
