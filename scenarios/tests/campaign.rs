@@ -87,6 +87,17 @@ fn again(folder: &Path) -> (String, Option<i32>) {
 }
 
 #[test]
+fn a_file_that_passes_now_is_not_written_over_by_the_story_of_its_seed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::create_dir(folder.path().join("found")).expect("made");
+    let story = "cluster demo: size 1, version 3.5.21\nstep \"a\"\n  wait 1s\n";
+    fs::write(folder.path().join("found/fuzz-9.scenario"), story).expect("written");
+    let (told, code) = again(folder.path());
+    assert!(told.contains("passes now"), "{told}");
+    assert_eq!((read(folder.path(), "found/fuzz-9.scenario").as_str(), code), (story, Some(0)));
+}
+
+#[test]
 fn what_was_found_is_tried_first_and_does_not_count_where_it_is_known() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::create_dir(folder.path().join("found")).expect("made");

@@ -97,6 +97,9 @@ impl<'a> Campaign<'a> {
             let is_late = until.is_some_and(|until| wall_time() >= until);
             is_late || stop_signal::received().is_some()
         };
+        // Another build makes another story of a seed, whose failure would take the place of the file.
+        let kept = self.remembered.seeds();
+        let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
         let mut heard = Ok(());
         let ran = crew.run(tasks, is_over, |answer| match self.hear(answer) {
             Ok(goes_on) => goes_on,

@@ -3,7 +3,11 @@
 //! Owns: reading the files that lie in the folder of a campaign, and what it means that one passes.
 //! Always holds: only files that a campaign has named are run; none is changed or deleted.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+};
 
 use crate::{
     fuzz::{Attempt, Symptom, found, worker::Task},
@@ -44,6 +48,10 @@ impl Remembered {
 
     pub(super) fn len(&self) -> usize {
         self.0.len()
+    }
+
+    pub(super) fn seeds(&self) -> BTreeSet<u64> {
+        self.0.keys().copied().collect()
     }
 
     pub(super) fn tasks(&self) -> Vec<Task> {
