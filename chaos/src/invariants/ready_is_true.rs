@@ -20,6 +20,15 @@ pub struct ReadyIsTrue {
     since: Option<Duration>,
     /// Whether that was told: how long it lasts is evidence once.
     told: bool,
+    longest: Duration,
+}
+
+impl ReadyIsTrue {
+    /// The longest time for which the status has claimed too much, allowed or not.
+    #[must_use]
+    pub fn longest(&self) -> Duration {
+        self.longest
+    }
 }
 
 impl Invariant for ReadyIsTrue {
@@ -45,6 +54,7 @@ impl Invariant for ReadyIsTrue {
             return None;
         };
         let since = *self.since.get_or_insert(look.at);
+        self.longest = self.longest.max(look.at.saturating_sub(since));
         if self.told || look.at.saturating_sub(since) <= GRACE {
             return None;
         }

@@ -110,7 +110,6 @@ async fn read(
 #[derive(Default)]
 struct Judge {
     rule: ReadyIsTrue,
-    false_since: Option<Duration>,
     violated: bool,
 }
 
@@ -122,15 +121,8 @@ impl Judge {
             return;
         };
         found.samples += 1;
-        let running = look.pods.iter().filter(|pod| pod.running).count();
-        let ready = look.resource.as_ref().map_or(0, |it| it.ready as usize);
-        if ready > running {
-            let since = *self.false_since.get_or_insert(look.at);
-            found.longest_false = found.longest_false.max(look.at.saturating_sub(since));
-        } else {
-            self.false_since = None;
-        }
         let evidence = self.rule.judge(look);
+        found.longest_false = found.longest_false.max(self.rule.longest());
         // One claim is one violation, however often it is seen.
         if let Some(evidence) = evidence.clone().filter(|_| !self.violated) {
             found.violations.push(Violation { invariant: self.rule.name(), at: look.at, evidence });

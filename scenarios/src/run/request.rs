@@ -51,13 +51,23 @@ pub struct Request {
     pub soak: Option<Soak>,
     /// How the operator is spoken to, where it is taken as anybody's.
     pub adapter: Option<Arc<Adapter>>,
+    /// Whether the run ends soon after a rule was broken. What follows is the slowest part of it, and changes no verdict.
+    pub ends_when_broken: bool,
 }
 
 impl Request {
     /// A run of the scenario with nothing besides.
     #[must_use]
     pub fn new(scenario: Scenario, seed: u64) -> Self {
-        Self { scenario, seed, keep_trace: false, planted: None, soak: None, adapter: None }
+        Self {
+            scenario,
+            seed,
+            keep_trace: false,
+            planted: None,
+            soak: None,
+            adapter: None,
+            ends_when_broken: false,
+        }
     }
 }
 

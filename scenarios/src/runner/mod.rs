@@ -20,7 +20,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::{
     Observation, Violation,
     history::{History, Summary, heard},
-    invariants::Watch,
+    invariants::{Invariant, Watch},
     traffic::{Rates, Traffic, Watcher},
 };
 
@@ -28,7 +28,7 @@ use self::schedule::FaultSchedule;
 pub use crate::run::{Event, Outcome};
 use crate::{
     report::{Moment, StepReport, Untested, Verdict},
-    run::{About, ClusterSnapshot, Mark, Soak},
+    run::{About, ClusterSnapshot, Mark, Request, Soak},
     scenario::{
         Action, Deed, Instruction, Scenario, Step, Volumes,
         actions::{Data, others::MAKE},
@@ -40,6 +40,9 @@ use crate::{
 
 /// Time between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// A run that ends with a broken rule goes on for this long, to show what came of it.
+const AFTERWARDS: Duration = Duration::from_secs(3);
 
 /// Why a run stopped early.
 #[derive(Debug)]
@@ -66,6 +69,13 @@ pub async fn run_on(
     soak: Option<&Soak>,
     tell: &mut dyn FnMut(Event),
 ) -> Outcome {
+    let request = Request { soak: soak.cloned(), ..Request::new(scenario.clone(), 0) };
+    run_as(user, &request, tell).await
+}
+
+/// Runs what is requested, in the world that the user has.
+pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event)) -> Outcome {
+    let (scenario, soak) = (&request.scenario, request.soak.as_ref());
     let mut run = Run {
         user,
         scenario,
@@ -96,6 +106,7 @@ pub async fn run_on(
         called: Calls::default(),
         per: soak.map_or(Duration::from_secs(1), |soak| soak.per),
         leaves_out_what_cannot_be_done: soak.is_some(),
+        ends_when_broken: request.ends_when_broken,
     };
     let longest = soak.map_or(longest(scenario), |soak| soak.lasting * 2 + longest(scenario));
     let living = async {
@@ -180,6 +191,7 @@ struct Run<'a> {
     per: Duration,
     /// Made-up faults need not be possible in every world; those of a file do.
     leaves_out_what_cannot_be_done: bool,
+    ends_when_broken: bool,
 }
 
 impl Run<'_> {
@@ -358,12 +370,17 @@ impl Run<'_> {
             self.mark(About::Violation, violation.to_string(), None);
             self.note_at(look.at, format!("VIOLATION {violation}"));
         }
-        self.noted.see(&look);
+        self.noted.ready.judge(&look);
         self.last = Some(look);
         if self.said_then.is_none() && !self.watch.violations().is_empty() {
             self.said_then = Some(self.said().await);
         }
-        Ok(())
+        match self.watch.violations().first() {
+            Some(first) if self.ends_when_broken && self.user.elapsed() > first.at + AFTERWARDS => {
+                Err(Stopped { verdict: Verdict::Safety, reason: first.to_string() })
+            }
+            _ => Ok(()),
+        }
     }
 
     fn mark(&mut self, about: About, what: String, whom: Option<String>) {

@@ -2,9 +2,9 @@
 //!
 //! Always holds: without an adapter nothing is excused.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
-use chaos::{Observation, observation::ForbiddenAct};
+use chaos::{invariants::ready_is_true::ReadyIsTrue, observation::ForbiddenAct};
 use simulator::kubernetes::api::resource::PODS;
 
 use super::{Run, Stopped};
@@ -21,20 +21,8 @@ pub(super) struct Noted {
     /// It went on calling when nothing was to do.
     pub(super) is_restless: bool,
     unread: bool,
-    overstates_since: Option<Duration>,
-    overstated: Duration,
-}
-
-impl Noted {
-    pub(super) fn see(&mut self, look: &Observation) {
-        let running = look.pods.iter().filter(|pod| pod.running || pod.member.is_some()).count();
-        if look.hindered || look.resource.as_ref().is_none_or(|it| it.ready as usize <= running) {
-            self.overstates_since = None;
-            return;
-        }
-        let since = *self.overstates_since.get_or_insert(look.at);
-        self.overstated = self.overstated.max(look.at.saturating_sub(since));
-    }
+    /// How long its status has claimed too much.
+    pub(super) ready: ReadyIsTrue,
 }
 
 impl Run<'_> {
@@ -104,7 +92,8 @@ impl Run<'_> {
             unscored: unscored.into_iter().map(str::to_owned).collect(),
             not_modelled: if is_stuck { self.not_modelled().await } else { None },
             unread: self.noted.unread,
-            overstated_ms: u64::try_from(self.noted.overstated.as_millis()).unwrap_or(u64::MAX),
+            overstated_ms: u64::try_from(self.noted.ready.longest().as_millis())
+                .unwrap_or(u64::MAX),
         })
     }
 

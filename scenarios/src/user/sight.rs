@@ -11,7 +11,7 @@ use std::sync::Arc;
 use chaos::observation::{List, Listed, Member};
 use k8s_openapi::api::core::v1 as core;
 use kube::api::DynamicObject;
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use simulator::{
     etcd::Glance,
@@ -66,7 +66,11 @@ impl Stored {
 
 /// What was read last, and from what.
 #[derive(Default)]
-pub(super) struct Remembered(Option<(Stored, Told)>);
+pub(super) struct Remembered {
+    last: Option<(Stored, Told)>,
+    pods: Parsed<core::Pod>,
+    claims: Parsed<core::PersistentVolumeClaim>,
+}
 
 impl Remembered {
     /// Reads the objects of the cluster, unless they are those that were read last.
@@ -76,33 +80,44 @@ impl Remembered {
         cluster: &str,
         adapter: Option<&Adapter>,
     ) -> Result<Told, WorldFailed> {
-        if let Some((before, told)) = &self.0
+        if let Some((before, told)) = &self.last
             && before.is_same(&stored)
         {
             return Ok(told.clone());
         }
-        let told = read(&stored, cluster, adapter)?;
-        self.0 = Some((stored, told.clone()));
+        let object = stored.cluster.as_deref().map(DynamicObject::deserialize).transpose();
+        let object = object.map_err(|error| failed("read the EtcdCluster", error))?;
+        let found = self.pods.read(&stored.pods).map_err(|error| failed("read the pods", error))?;
+        let claims = self.claims.read(&stored.claims);
+        let claims = claims.map_err(|error| failed("read the volume claims", error))?;
+        let told = (
+            object.as_ref().map(|it| status::found(it, adapter)),
+            pods::of(cluster, found, claims, adapter),
+        );
+        self.last = Some((stored, told.clone()));
         Ok(told)
     }
 }
 
-fn read(stored: &Stored, cluster: &str, adapter: Option<&Adapter>) -> Result<Told, WorldFailed> {
-    let object = stored.cluster.as_deref().map(DynamicObject::deserialize);
-    let object = object.transpose();
-    let object = object.map_err(|error| failed("read the EtcdCluster", error))?;
-    let parsed: Result<Vec<core::Pod>, _> = parse(&stored.pods);
-    let found = parsed.map_err(|error| failed("read the pods", error))?;
-    let parsed: Result<Vec<core::PersistentVolumeClaim>, _> = parse(&stored.claims);
-    let claims = parsed.map_err(|error| failed("read the volume claims", error))?;
-    Ok((
-        object.as_ref().map(|it| status::found(it, adapter)),
-        pods::of(cluster, &found, &claims, adapter),
-    ))
+/// Objects of one kind, each beside what it was read from: mostly one of them has changed.
+#[derive(Default)]
+struct Parsed<T> {
+    stored: Vec<Arc<Value>>,
+    objects: Vec<T>,
 }
 
-fn parse<'a, T: Deserialize<'a>>(objects: &'a [Arc<Value>]) -> Result<Vec<T>, serde_json::Error> {
-    objects.iter().map(|it| T::deserialize(&**it)).collect()
+impl<T: DeserializeOwned> Parsed<T> {
+    fn read(&mut self, stored: &[Arc<Value>]) -> Result<&[T], serde_json::Error> {
+        let mut before: Vec<_> = self.stored.drain(..).zip(self.objects.drain(..)).collect();
+        for object in stored {
+            self.objects.push(match before.iter().position(|it| Arc::ptr_eq(&it.0, object)) {
+                Some(place) => before.swap_remove(place).1,
+                None => T::deserialize(&**object)?,
+            });
+            self.stored.push(Arc::clone(object));
+        }
+        Ok(&self.objects)
+    }
 }
 
 /// Entries that a member in good health may have to apply yet, at any moment.

@@ -58,7 +58,7 @@ pub async fn run(
     let simulated = Simulated::move_in(world.clone(), pods, start, request).await?;
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| CannotBegin(failed.to_string()))?;
-    let outcome = runner::run_on(&user, &request.scenario, request.soak.as_ref(), tell).await;
+    let outcome = runner::run_as(&user, request, tell).await;
     let trace = if request.keep_trace { trace(world) } else { Vec::new() };
     Ok(Ran { outcome, trace_hash: None, trace, effort: None })
 }

@@ -66,12 +66,9 @@ pub(super) fn soak(options: &cli::Soak) -> Result<Verdict, CommandFailed> {
     }
     let (subject, metrics) = (subject(options, seed, version, life.lasting), metrics(options)?);
     let request = Request {
-        adapter: None,
-        scenario: beginning(options, version),
-        seed,
-        keep_trace: false,
         planted: options.planted,
         soak: Some(life),
+        ..Request::new(beginning(options, version), seed)
     };
     if options.world != WorldKind::Kube {
         // Without it a signal ends the life without its last report.

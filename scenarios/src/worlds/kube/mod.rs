@@ -168,7 +168,7 @@ async fn live(
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     say(tell, format!("{server}, namespace {}; {operator}", namespace.name));
-    let outcome = runner::run_on(user, &request.scenario, request.soak.as_ref(), tell).await;
+    let outcome = runner::run_as(user, request, tell).await;
     say(tell, seen(world));
     Ok(Ran { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
