@@ -16,7 +16,7 @@ use crate::{
 const PAUSED: &str = "etcd.etcd.io/paused";
 
 /// What was begun before may be finished: an operator asks once whether it goes by the latest.
-const UNDER_WAY: Duration = Duration::from_secs(20);
+pub const UNDER_WAY: Duration = Duration::from_secs(20);
 
 /// Remembers since when.
 #[derive(Default)]

@@ -1,7 +1,7 @@
 //! A scenario from a seed.
 //!
-//! Owns: what a made-up scenario begins with, and which parts it has: a story, sometimes a second cluster
-//! beside it, errors of people, or a quorum that is lost.
+//! Owns: what a made-up scenario begins with, and which parts it has: changes under faults, its theme, and
+//! what comes along by chance, such as a second cluster or an error of somebody.
 //! Always holds: the scenario makes sense, and its schedule is fair (see [`super::fair`]): what it
 //! expects is what a right operator brings about.
 //! Deliberately does not know: what happens in each step; that is the [`Story`]'s.
@@ -23,6 +23,7 @@ use simulator::{
 use super::{
     story::{CONVERGES, Story},
     swarm::Swarm,
+    theme::Theme,
 };
 use crate::faults::Fault;
 use crate::scenario::{
@@ -30,7 +31,7 @@ use crate::scenario::{
     Traffic, Volumes,
     actions::{
         cluster::{DISABLE_TLS, PREFER_TLS, REQUIRE_TLS},
-        data::SCHEDULE,
+        data::{NOTE_MOMENT, SCHEDULE},
         meddling::OWN_SERVICE,
         others::{
             ANOTHER_AUTHORITY, CREATE_BESIDE, CREATE_TENANT, DELETE_TENANT, GIVE_UP, ISSUE, MAKE,
@@ -43,60 +44,44 @@ use crate::scenario::{
 };
 
 /// How often there is a second cluster.
-const ANOTHER: f64 = 0.2;
+const ANOTHER: f64 = 0.15;
+
+/// How often clients are busy. Answering them is a fifth of what a story costs, and a few writes show most losses.
+const BUSY: f64 = 0.25;
 
 /// How often there is a database that takes its time to be copied.
-const FILLED: f64 = 0.05;
+const FILLED: f64 = 0.07;
 
-/// How often databases may become only as large as their volumes allow, and how often one of those gets there.
+/// How often databases may become only as large as their volumes allow.
 const QUOTA_FOLLOWS: f64 = 0.5;
-const FULL: f64 = 0.15;
 
-/// How often most members lose their data at once, and the user approves to go on without it.
-const LOSES_QUORUM: f64 = 0.12;
+/// How often a cluster goes back to its backup in place although the story is about something else.
+const GOES_BACK: f64 = 0.06;
 
-/// How often a cluster is backed up, deleted, and begins again with its backup.
-const LOSES_EVERYTHING: f64 = 0.1;
-
-/// How often a cluster goes back to its backup in place.
-const GOES_BACK: f64 = 0.15;
-
-/// How often it goes back to a moment between two backups, since every write is stored.
-const TO_A_MOMENT: f64 = 0.5;
-
-/// How often clients connect over TLS from the beginning.
-const TLS: f64 = 0.2;
-
-/// How often the user switches TLS on or off while things go wrong.
-const ANOTHER_MODE: f64 = 0.2;
+/// How often clients connect over TLS from the beginning, and how often the user switches it on or off, in such a story.
+const TLS: f64 = 0.15;
+const ANOTHER_MODE: f64 = 0.1;
 
 /// How often he has cert-manager sign for it then.
 const ISSUED: f64 = 0.3;
-
-/// How often an application gets a certificate of its own, where clients show some.
-const TENANT: f64 = 0.4;
 
 /// How often an administrator makes a rule that no new pod or volume meets, and takes it back.
 const RULED: f64 = 0.15;
 
 /// How often somebody errs, with nothing else wrong that day.
-const ERRS: f64 = 0.08;
+const ERRS: f64 = 0.06;
 
-/// How often backups and drills are scheduled, and clients come by a label of their own.
-const SCHEDULED: f64 = 0.08;
+/// How often backups and drills are scheduled in a story about something else.
+const SCHEDULED: f64 = 0.03;
 
 /// How often a mesh has its container in every pod, and how often a policy refuses pods without an owner.
 const MESHED: f64 = 0.05;
 const OWNED: f64 = 0.1;
 
-/// How often a cluster joins one that runs, and how often one is left to its user and taken back.
-const JOINS: f64 = 0.1;
-const MOVES_OUT: f64 = 0.06;
-
-/// How often the user pauses the cluster while things go wrong, and how often restarts wait for his approval, or he has
-/// all members restarted.
-const PAUSED: f64 = 0.06;
-const HELD: f64 = 0.06;
+/// How often the user pauses the cluster for a moment while things go wrong, and how often restarts wait for his approval
+/// as shortly, or he has all members restarted.
+const PAUSED: f64 = 0.04;
+const HELD: f64 = 0.04;
 const RESTARTED: f64 = 0.04;
 
 const OLD: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 21 };
@@ -105,101 +90,115 @@ const NEW: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 /// The scenario of a seed, with faults of these kinds.
 #[must_use]
 pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
-    let seed = Seed(seed).derive("fuzz");
-    let surroundings = surroundings(seed);
-    let mut random = seed.stream("story");
-    let mut cluster = cluster(&mut random);
-    cluster.tls = seed.stream("certificates").random_bool(TLS);
-    let fills = seed.stream("data").random_bool(FILLED);
-    let mut space = seed.stream("space");
-    cluster.quota_follows = space.random_bool(QUOTA_FOLLOWS) && !fills;
-    let changes = random.random_range(1..=3);
-    let mut story = Story::new(random, Swarm::new(seed, kinds), &cluster);
-    story.volumes = surroundings.places.volumes;
-    story.fills = fills;
-    story.fills_up = space.random_bool(FULL) && cluster.quota_follows;
-    story.loses_quorum = seed.stream("loss").random_bool(LOSES_QUORUM);
-    story.loses_everything = seed.stream("everything").random_bool(LOSES_EVERYTHING);
-    story.goes_back = seed.stream("back").random_bool(GOES_BACK);
-    let mut moves = seed.stream("moves");
-    let may_move = !cluster.tls && !fills && !story.fills_up && !story.loses_quorum;
-    story.joins = moves.random_bool(JOINS) && may_move;
-    story.moves_out = moves.random_bool(MOVES_OUT) && may_move && !story.joins;
-    let mut steps = steps(&mut story, &cluster, changes, &mut seed.stream("people"));
-    let mut random = seed.stream("beside");
-    if random.random_bool(ANOTHER) {
-        put_beside(&mut steps, &mut random);
+    let (theme, seed) = (Theme::of(seed), Seed(seed).derive("fuzz"));
+    let comes = |what, odds| seed.stream(what).random_bool(odds);
+    let surroundings = surroundings(seed, theme);
+    let needs_room = matches!(theme, Theme::FillsUp | Theme::Joins | Theme::MovesOut);
+    let fills = comes("data", FILLED) && !needs_room && !theme.restores();
+    let cluster = cluster(seed, theme, fills);
+    let mut story = Story::new(seed.stream("story"), Swarm::new(seed, kinds), &cluster);
+    if matches!(theme, Theme::MovesOut | Theme::LosesEverything) {
+        // Members elsewhere, and those that begin again, are of the first release.
+        story = story.with_upgrades_to(Vec::new());
     }
-    let mut random = seed.stream("another mode");
-    if random.random_bool(ANOTHER_MODE) && !story.moves_out {
-        switch_tls(&mut steps, &mut random);
-    } else if cluster.tls && !cluster.quota_follows && seed.stream("tenant").random_bool(TENANT) {
-        admit_tenant(&mut steps, &mut seed.stream("tenant's time"));
+    (story.volumes, story.fewest) = (surroundings.places.volumes, theme.fewest_members());
+    (story.fills, story.fills_up) = (fills, theme == Theme::FillsUp);
+    (story.joins, story.moves_out) = (theme == Theme::Joins, theme == Theme::MovesOut);
+    story.loses_quorum = theme == Theme::LosesQuorum;
+    let is_plain = cluster.volumes == Volumes::Deleted;
+    story.goes_back = matches!(theme, Theme::GoesBack | Theme::GoesBackToAMoment)
+        || comes("back", GOES_BACK) && is_plain;
+    let mut steps = steps(&mut story, theme, &cluster, &mut seed.stream("people"));
+    if comes("beside", ANOTHER) {
+        put_beside(&mut steps, &mut seed.stream("its size"));
     }
-    let mut random = seed.stream("rules");
-    if random.random_bool(RULED) {
-        make_a_rule(&mut steps, &mut random);
+    let may_switch = theme.tls().is_none() || story.joins;
+    if theme == Theme::SwitchesTls || comes("another mode", ANOTHER_MODE) && may_switch {
+        switch_tls(&mut steps, cluster.tls, &mut seed.stream("which mode"));
+    } else if theme == Theme::AdmitsATenant {
+        admit_tenant(&mut steps, &mut seed.stream("tenant"));
     }
-    let mut random = seed.stream("schedule");
-    if random.random_bool(SCHEDULED) && !story.loses_quorum {
-        schedule_drills(&mut steps, &mut random);
+    if comes("rules", RULED) {
+        make_a_rule(&mut steps, &mut seed.stream("which rule"));
+    }
+    let drills =
+        theme == Theme::Drills || comes("schedule", SCHEDULED) && is_plain && !story.loses_quorum;
+    if drills {
+        schedule_drills(&mut steps, &mut seed.stream("its time"));
     }
     keep_hands_off(&mut steps, &mut seed.stream("upkeep"));
+    let is_busy = comes("clients", BUSY) && !drills && !theme.waits_long();
+    let (puts, reads) = if is_busy { (4, 4) } else { (2, 1) };
     Scenario {
         story: vec![],
         run_as: RunAs::default(),
         cluster,
         // What only the lost members had acknowledged is gone, and no client can tell which it was.
-        traffic: (!story.loses_quorum).then_some(Traffic { puts: 4, reads: 4, keys: 8 }),
+        traffic: (!story.loses_quorum).then_some(Traffic { puts, reads, keys: 8 }),
         surroundings,
         steps,
         finally: vec![Expectation::NoViolation],
     }
 }
 
-fn cluster(random: &mut SmallRng) -> Cluster {
-    let size = *[1, 1, 3, 3, 3, 5].choose(random).unwrap_or(&3);
-    let version = if random.random_bool(0.3) { NEW } else { OLD };
+fn cluster(seed: Seed, theme: Theme, fills: bool) -> Cluster {
+    let mut random = seed.stream("cluster");
+    let size = *[1, 1, 3, 3, 3, 5].choose(&mut random).unwrap_or(&3);
+    // The operator defragments no member of the older one.
+    let is_new = random.random_bool(0.3) || theme == Theme::FillsUp;
     Cluster {
         name: "demo".to_owned(),
-        size,
-        version,
-        volumes: Volumes::Deleted,
-        tls: false,
-        quota_follows: false,
+        size: theme.fewest_members().max(size),
+        version: if is_new { NEW } else { OLD },
+        volumes: if theme == Theme::KeepsVolumes { Volumes::Kept } else { Volumes::Deleted },
+        tls: theme.tls().unwrap_or_else(|| random.random_bool(TLS)),
+        quota_follows: match theme {
+            Theme::FillsUp => true,
+            Theme::AdmitsATenant => false,
+            _ => random.random_bool(QUOTA_FOLLOWS) && !fills,
+        },
     }
 }
 
-fn steps(story: &mut Story, cluster: &Cluster, changes: u32, people: &mut SmallRng) -> Vec<Step> {
+/// Changes under faults, one less where the theme brings faults of its own, and then what it is about.
+fn steps(story: &mut Story, theme: Theme, cluster: &Cluster, people: &mut SmallRng) -> Vec<Step> {
     let mut steps = vec![story.create()];
+    let has_no_step = matches!(theme, Theme::SwitchesTls | Theme::AdmitsATenant | Theme::Drills);
+    let changes = people.random_range(1..=if has_no_step { 3 } else { 2 });
     steps.extend((1..=changes).map(|number| story.change(number)));
-    if story.size() > 0 && people.random_bool(ERRS) {
-        steps.push(story.err(people.random_bool(0.5)));
+    if story.size() > 0 && theme != Theme::LosesClaims && people.random_bool(ERRS) {
+        steps.push(story.err(people.random_bool(0.3)));
     }
-    if story.may_move_out(cluster.version) {
-        steps.push(story.move_out());
-    }
-    if story.may_fill_up() {
-        steps.push(story.fill_up());
-    }
-    if story.loses_quorum && story.size() >= 3 {
-        steps.push(story.lose_quorum());
-    }
+    steps.extend(match theme {
+        Theme::LosesClaims => Some(story.err(true)),
+        Theme::IsRenewed if story.may_upgrade() => Some(story.renew()),
+        Theme::IsPaused => Some(story.stay_paused()),
+        Theme::IsHeld => Some(story.await_approval()),
+        Theme::MovesOut if story.may_move_out(cluster.version) => Some(story.move_out()),
+        Theme::FillsUp if story.may_fill_up() => Some(story.fill_up()),
+        Theme::LosesQuorum => Some(story.lose_quorum()),
+        _ => None,
+    });
     if story.may_go_back() {
-        let is_to_a_moment = people.random_bool(TO_A_MOMENT);
+        let is_to_a_moment = theme == Theme::GoesBackToAMoment;
         steps.push(if is_to_a_moment { story.go_back_to_a_moment() } else { story.go_back() });
     }
-    if story.may_lose_everything(cluster.version) {
-        steps.push(story.lose_everything());
-    }
-    steps.push(story.end());
+    steps.extend(match theme {
+        Theme::LosesEverything if story.may_lose_everything(cluster.version) => {
+            Some(story.lose_everything())
+        }
+        Theme::ChangesAuthority => Some(story.change_authority()),
+        _ => None,
+    });
+    steps.push(if theme == Theme::KeepsVolumes { story.come_again() } else { story.end() });
     steps
 }
 
 /// Most stories take place in a plain cluster.
-fn surroundings(seed: Seed) -> Surroundings {
+fn surroundings(seed: Seed, theme: Theme) -> Surroundings {
     let mut random = seed.stream("surroundings");
     let volumes = match random.random_range(0..10) {
+        _ if theme.restores() => Reach::Everywhere,
         0 => Reach::Node,
         1 => Reach::Zone,
         _ => Reach::Everywhere,
@@ -233,8 +232,9 @@ fn change_with_faults<'a>(
 
 /// The user changes how clients connect, some time before all is to be well: a status that has not heard of it yet
 /// would be taken for the end of it.
-fn switch_tls(steps: &mut [Step], random: &mut SmallRng) {
-    let mode = [&REQUIRE_TLS, &PREFER_TLS, &DISABLE_TLS].choose(random).copied();
+fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRng) {
+    let other = if has_tls { &DISABLE_TLS } else { &REQUIRE_TLS };
+    let mode = [other, &PREFER_TLS].choose(random).copied();
     let chosen = change_with_faults(steps, random, |_, healed| healed > 0);
     let Some(((step, healed), mode)) = chosen.zip(mode) else {
         return;
@@ -278,7 +278,9 @@ fn keep_hands_off(steps: &mut [Step], random: &mut SmallRng) {
 /// An administrator limits what may be made while things go wrong. Until he takes that back, Kubernetes refuses
 /// new pods or new volumes, and nobody who serves may be given up for one.
 fn make_a_rule(steps: &mut [Step], random: &mut SmallRng) {
-    let Some((step, healed)) = change_with_faults(steps, random, |_, _| true) else {
+    // No moment is stored while the pod for that is refused.
+    let fits = |step: &Step, _| !step.instructions.contains(&NOTE_MOMENT.once());
+    let Some((step, healed)) = change_with_faults(steps, random, fits) else {
         return;
     };
     let kind =
@@ -292,7 +294,7 @@ fn make_a_rule(steps: &mut [Step], random: &mut SmallRng) {
 /// The cluster is backed up on schedule while things go wrong, and each backup restored and compared once all is well.
 /// Clients that come by a label must not get there.
 fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
-    let spans = (Span::from_millis(300_000), Span::from_millis(660_000));
+    let spans = (Span::from_millis(120_000), Span::from_millis(300_000));
     let Some((step, healed)) = change_with_faults(steps, random, |_, _| true) else {
         return;
     };
@@ -373,6 +375,25 @@ mod tests {
             let read = parse(&made.to_string());
             assert_eq!(read.as_ref(), Ok(&made), "seed {seed}:\n{made}");
             assert_eq!(fair::check(&made), Ok(()), "seed {seed}:\n{made}");
+        }
+    }
+
+    #[test]
+    fn nearly_every_story_tells_of_its_theme() {
+        let titles = [
+            (Theme::GoesBack, "back to an earlier state"),
+            (Theme::GoesBackToAMoment, "back to a moment"),
+            (Theme::LosesEverything, "everything is lost"),
+            (Theme::FillsUp, "the database is full"),
+            (Theme::IsRenewed, "larger and newer"),
+            (Theme::MovesOut, "out and in again"),
+        ];
+        for (theme, title) in titles {
+            let seeds = (1..=16 * 30).filter(|seed| Theme::of(*seed) == theme);
+            let made = seeds.map(|seed| scenario(seed, &Fault::kinds()));
+            let told = made.filter(|it| it.steps.iter().any(|step| step.title == title)).count();
+            // A machine that is gone for good leaves no room for a restore.
+            assert!(told >= 25, "{theme:?}: {told} of 30");
         }
     }
 

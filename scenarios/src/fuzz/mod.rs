@@ -5,7 +5,7 @@
 //! Always holds: a seed gives the same scenario and the same outcome in the same build.
 //! Deliberately does not know: how many attempts are made, and by which process.
 //!
-//! Reading order: this file, [`generate`], [`story`], [`fair`] (which schedules prove something), [`cut`], [`shrink`];
+//! Reading order: this file, [`generate`], `theme`, [`story`], [`fair`] (which schedules prove something), [`cut`], [`shrink`];
 //! then [`soak`], and campaigns: [`crew`] (many processes, each a [`worker`]), [`situations`] (what is to be reached),
 //! [`tally`] and [`found`] (what came out), [`smaller`] (what came out, made small in time).
 
@@ -22,6 +22,7 @@ pub mod soak;
 pub mod story;
 pub mod swarm;
 pub mod tally;
+mod theme;
 pub mod worker;
 
 use std::{
@@ -111,7 +112,7 @@ impl Attempt {
     }
 }
 
-/// Runs a scenario in the simulated world.
+/// Runs a scenario in the simulated world, up to the first rule that is broken.
 #[must_use]
 pub fn attempt(scenario: &Scenario, seed: u64) -> Attempt {
     attempt_with(scenario, seed, None)
@@ -131,7 +132,8 @@ pub fn attempt_heard(
     planted: Option<&'static Plant>,
     hear: Tell<'_>,
 ) -> (Attempt, Ran) {
-    let request = Request { planted, ..Request::new(scenario.clone(), seed) };
+    let request =
+        Request { planted, ends_when_broken: true, ..Request::new(scenario.clone(), seed) };
     let (mut writes, mut steps) = (0, Vec::new());
     let mut tell = |event| {
         if let Event::Ended(step) = &event {

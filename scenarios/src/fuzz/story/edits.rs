@@ -19,35 +19,44 @@ impl Story {
 
     /// Something of the spec besides its size. A mistake is taken back before it is over.
     pub(super) fn edit(&mut self, edits: &mut Vec<Instruction>) {
-        let next = match self.random.random_range(0..4) {
-            0 => LIMIT_MEMORY.with([Value::Number(256 << self.random.random_range(0..3))]),
-            1 if self.may_grow_volumes() => {
-                GROW_VOLUMES.with([Value::Number(self.told.volume + 1)])
+        match self.random.random_range(0..4) {
+            0 => {
+                let limit = Value::Number(256 << self.random.random_range(0..3));
+                self.act(edits, LIMIT_MEMORY.with([limit]));
             }
-            2 if !self.upgrades.is_empty() && self.runs_version && self.size() > 0 => {
-                let version = self.told.version;
-                let newer = self.upgrades.iter().find(|it| **it > version);
-                let older = self.upgrades.iter().rfind(|it| **it < version);
-                let next = match newer.filter(|_| !self.random.random_bool(0.3)) {
-                    Some(newer) => Some(newer),
-                    None => older,
-                };
-                let version = next.copied().unwrap_or(version);
-                self.runs_version = false;
-                UPGRADE.with([Value::Version(version)])
-            }
+            1 if self.may_grow_volumes() => self.grow_volumes(edits),
+            2 if self.may_upgrade() => self.upgrade(edits),
             _ => {
                 edits.push(MISSING_IMAGE.once());
                 self.pause(edits);
-                RIGHT_IMAGE.once()
+                self.act(edits, RIGHT_IMAGE.once());
             }
-        };
-        self.act(edits, next);
+        }
+    }
+
+    pub(super) fn grow_volumes(&mut self, edits: &mut Vec<Instruction>) {
+        self.act(edits, GROW_VOLUMES.with([Value::Number(self.told.volume + 1)]));
+    }
+
+    pub(in crate::fuzz) fn may_upgrade(&self) -> bool {
+        !self.upgrades.is_empty() && self.runs_version && self.size() > 0
+    }
+
+    /// To the next version, or now and then to the one before.
+    pub(super) fn upgrade(&mut self, edits: &mut Vec<Instruction>) {
+        let version = self.told.version;
+        let newer = self.upgrades.iter().find(|it| **it > version);
+        let older = self.upgrades.iter().rfind(|it| **it < version);
+        let next = newer.filter(|_| !self.random.random_bool(0.3)).or(older).or(newer);
+        let version = next.copied().unwrap_or(version);
+        self.runs_version = false;
+        self.act(edits, UPGRADE.with([Value::Version(version)]));
     }
 
     pub(super) fn scale(&mut self, edits: &mut Vec<Instruction>) {
         let sizes = [0, 1, 1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5];
-        let others: Vec<u32> = sizes.into_iter().filter(|it| *it != self.size()).collect();
+        let may_be = |it: &u32| *it != self.size() && *it >= self.fewest;
+        let others: Vec<u32> = sizes.into_iter().filter(may_be).collect();
         if let Some(size) = others.choose(&mut self.random) {
             self.act(edits, SCALE.with([Value::Number(*size)]));
         }

@@ -17,7 +17,7 @@ use crate::{
     scenario::{
         Action, Condition, Expectation, Instruction, Step,
         actions::{
-            cluster::{CREATE_AGAIN, DELETE, GROW_VOLUMES, UPGRADE},
+            cluster::{CREATE, CREATE_AGAIN, DELETE, GROW_VOLUMES, UPGRADE},
             data::{
                 APPROVE, BACK_UP, EMPTY, FILL, GO_BACK, NOTE_MOMENT, RESTORE, STORE_WRITES, UNDO,
             },
@@ -32,7 +32,10 @@ use crate::{
 const STORED: u64 = 900_000;
 
 /// How often the second accident follows the first.
-const AGAIN: f64 = 0.4;
+const AGAIN: f64 = 0.5;
+
+/// How often a member has fallen behind when the cluster is backed up.
+const BEHIND: f64 = 0.7;
 
 /// How often EtcdBackups come back without their status.
 const COPIED: f64 = 0.2;
@@ -88,6 +91,22 @@ impl Story {
         Step { title: "everything is lost".to_owned(), instructions }
     }
 
+    /// The cluster is deleted, and made again while things go wrong. Its volumes have all that it had, so it waits.
+    pub(in crate::fuzz) fn come_again(&mut self) -> Step {
+        let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
+        self.act(&mut instructions, DELETE.once());
+        instructions.extend(expect(|within| Expectation::OnlyVolumesLeft { within }));
+        instructions.extend(self.strikes(2, Duration::from_secs(5), false, false));
+        self.act(&mut instructions, CREATE.once());
+        self.pause(&mut instructions);
+        heal(&mut instructions);
+        // It has to say so still, and not only at first.
+        instructions.extend(wait(20_000));
+        let text = "EarlierClusterKept".to_owned();
+        instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
+        Step { title: "beside its volumes".to_owned(), instructions }
+    }
+
     /// Somebody has spoilt the data, and the cluster goes back to its backup while things go wrong around it.
     pub(in crate::fuzz) fn go_back(&mut self) -> Step {
         let mut instructions = self.back_up();
@@ -136,7 +155,13 @@ impl Story {
 
     /// A backup that is complete, whatever went wrong meanwhile.
     fn back_up(&mut self) -> Vec<Instruction> {
-        let mut instructions = self.strikes(2, Duration::from_secs(10), true, false);
+        let mut instructions = Vec::new();
+        if self.size() >= 3 && self.random.random_bool(BEHIND) {
+            instructions.extend(cut_off(self.size() - 1));
+            instructions.extend(wait(3_000));
+        }
+        // They come after the user has read what the backup is to have, which takes a majority.
+        instructions.extend(self.strikes(2, Duration::from_secs(10), true, false));
         let fits = self.random.random_bool(FITS);
         if fits {
             self.act(&mut instructions, FIT_PODS.once());
@@ -191,7 +216,15 @@ impl Story {
     }
 }
 
+/// Until all is healed. Announced, for its pod may be away by another fault.
+fn cut_off(ordinal: u32) -> Option<Instruction> {
+    let fault = Fault::named("cut off")?.hitting(Target::Ordinal(ordinal));
+    let fault = fault.lasting(Span::from_millis(60_000)?);
+    let trigger = Trigger::In(Span::from_millis(1)?);
+    Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
+}
+
 /// With the time that anything may take.
-fn expect(make: fn(Span) -> Expectation) -> Option<Instruction> {
+pub(super) fn expect(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
     Span::from_millis(CONVERGES).map(make).map(Instruction::Expect)
 }

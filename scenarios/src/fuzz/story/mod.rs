@@ -8,6 +8,7 @@
 mod edits;
 mod mishaps;
 mod moves;
+mod upkeep;
 
 use std::time::Duration;
 
@@ -55,6 +56,8 @@ pub struct Story {
     volumes_grow: bool,
     /// From where volumes can be reached.
     pub(super) volumes: Reach,
+    /// It is never scaled below this.
+    pub(super) fewest: u32,
     /// A machine is gone for good.
     node_gone: bool,
     /// The database is made large as soon as there is one.
@@ -63,8 +66,6 @@ pub struct Story {
     pub(super) fills_up: bool,
     /// Most members lose their data at once.
     pub(super) loses_quorum: bool,
-    /// The whole cluster is lost, and begins again with a backup.
-    pub(super) loses_everything: bool,
     /// It goes back to a backup in place.
     pub(super) goes_back: bool,
     /// It joins a cluster that runs.
@@ -88,11 +89,11 @@ impl Story {
             upgrades: UPGRADES.to_vec(),
             volumes_grow: true,
             volumes: Reach::default(),
+            fewest: 0,
             node_gone: false,
             fills: false,
             fills_up: false,
             loses_quorum: false,
-            loses_everything: false,
             goes_back: false,
             joins: false,
             moves_out: false,
@@ -175,9 +176,7 @@ impl Story {
     /// be where the new member is. What a recovery has kept would be left.
     pub(super) fn may_lose_everything(&self, first: EtcdVersion) -> bool {
         let readable = self.told.version.minor == first.minor;
-        // Whoever moves keeps volumes, also when the cluster goes.
-        let moves = self.joins || self.moves_out;
-        self.loses_everything && readable && self.may_restore() && !moves
+        readable && self.may_restore()
     }
 
     /// Members elsewhere are of the release that the cluster was created with.

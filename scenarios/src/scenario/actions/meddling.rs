@@ -55,12 +55,7 @@ pub(super) static ROWS: &[&Row] = &[
         act: |user, cluster, it| Box::pin(user.edit(cluster, it, BUDGETS, None)),
         ..USUAL
     },
-    &Row {
-        words: "delete the Secret of the certificate authority",
-        meaning: "the user wants another authority, since somebody may know the key of this one",
-        act: |user, cluster, _| Box::pin(user.delete_authority(&cluster.name)),
-        ..USUAL
-    },
+    &DELETE_AUTHORITY,
     &Row {
         words: "delete the Secrets by hand",
         meaning: "the cluster's certificates are gone, and the keys of those who have signed them",
@@ -69,6 +64,18 @@ pub(super) static ROWS: &[&Row] = &[
     },
     &DELETE_CLAIMS,
 ];
+
+pub static DELETE_AUTHORITY: Row = Row {
+    words: "delete the Secret of the certificate authority",
+    meaning: "the user wants another authority, since somebody may know the key of this one",
+    tell: |story, _| {
+        story.exists()?;
+        story.awaits_signer = true;
+        Ok(())
+    },
+    act: |user, cluster, _| Box::pin(user.delete_authority(&cluster.name)),
+    ..USUAL
+};
 
 pub static REAPPLY: Row = Row {
     words: "apply the first manifest by force",

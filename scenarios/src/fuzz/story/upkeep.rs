@@ -1,0 +1,83 @@
+//! What a user does on a day on which he looks after his cluster.
+//!
+//! Owns: keeping the operator from the members, renewing them, and another certificate authority.
+//! Always holds: a wish to be left alone has stood for longer than what was begun may take, before there is anything to do.
+
+use std::time::Duration;
+
+use chaos::invariants::hands_are_off::UNDER_WAY;
+use rand::Rng;
+
+use super::{Story, heal, mishaps::expect, wait};
+use crate::scenario::{
+    Expectation, Instruction, Step,
+    actions::{
+        cluster::LIMIT_MEMORY,
+        meddling::DELETE_AUTHORITY,
+        upkeep::{APPROVE, HOLD, PAUSE, RESUME},
+    },
+    slot::Value,
+};
+
+/// Milliseconds until shortly before members are restarted for a new authority.
+const SIGNS_SOON: u64 = 280_000;
+
+impl Story {
+    /// The cluster is paused while things go wrong, and another size is asked for.
+    pub(in crate::fuzz) fn stay_paused(&mut self) -> Step {
+        let mut instructions = vec![PAUSE.once()];
+        instructions.extend(until_it_counts());
+        instructions.extend(self.strikes(2, Duration::from_secs(10), true, false));
+        self.scale(&mut instructions);
+        instructions.extend(self.for_a_while());
+        instructions.push(RESUME.once());
+        self.settle(&mut instructions, true);
+        Step { title: "paused".to_owned(), instructions }
+    }
+
+    /// An edit waits for the user's approval, and things go wrong once he has given it.
+    pub(in crate::fuzz) fn await_approval(&mut self) -> Step {
+        let mut instructions = vec![HOLD.once()];
+        instructions.extend(until_it_counts());
+        // No other edit has this limit.
+        instructions.push(LIMIT_MEMORY.with([Value::Number(768)]));
+        instructions.extend(self.for_a_while());
+        instructions.push(APPROVE.once());
+        instructions.extend(self.strikes(2, Duration::from_secs(10), true, false));
+        self.settle(&mut instructions, true);
+        Step { title: "restarts wait".to_owned(), instructions }
+    }
+
+    /// Volumes grow and members get another version, while things go wrong.
+    pub(in crate::fuzz) fn renew(&mut self) -> Step {
+        let mut instructions = self.strikes(2, Duration::from_secs(20), true, false);
+        self.grow_volumes(&mut instructions);
+        self.pause(&mut instructions);
+        self.upgrade(&mut instructions);
+        self.settle(&mut instructions, true);
+        Step { title: "larger and newer".to_owned(), instructions }
+    }
+
+    /// The key of the authority may be known. Members go on restarting for a while, so nothing is to follow but the end.
+    pub(in crate::fuzz) fn change_authority(&mut self) -> Step {
+        let mut instructions = self.strikes(2, Duration::from_secs(20), true, false);
+        self.act(&mut instructions, DELETE_AUTHORITY.once());
+        instructions.extend(self.for_a_while());
+        heal(&mut instructions);
+        instructions.extend(wait(SIGNS_SOON));
+        instructions.extend(self.strikes(2, Duration::from_secs(40), true, false));
+        instructions.extend(wait(40_000));
+        heal(&mut instructions);
+        let count = self.size();
+        instructions.extend(expect(|within| Expectation::Members { count, within }));
+        Step { title: "another authority".to_owned(), instructions }
+    }
+
+    fn for_a_while(&mut self) -> Option<Instruction> {
+        wait(self.random.random_range(3..=20) * 1_000)
+    }
+}
+
+fn until_it_counts() -> Option<Instruction> {
+    wait((UNDER_WAY.as_secs() + 1) * 1_000)
+}
