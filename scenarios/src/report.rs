@@ -15,6 +15,10 @@ pub use self::remarks::Remarks;
 pub use self::untested::{Untested, WhyUntested};
 use crate::{scenario::run_as::fixed, world::Calls};
 
+/// What belongs to a broken rule of the time after it: a campaign's run, a story that is cut short and the picture of a
+/// failure go on for this long.
+pub(crate) const AFTERWARDS: Duration = Duration::from_secs(3);
+
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::{Invariant, lasted};
+use super::{Invariant, Spell};
 use crate::Observation;
 
 /// Time that the status may need to notice. A look may take some seconds when members are silent.
@@ -17,9 +17,7 @@ pub const BOUND: Duration = Duration::from_secs(20);
 /// Remembers since when the status claims too much.
 #[derive(Default)]
 pub struct AvailableIsTrue {
-    since: Option<Duration>,
-    /// Whether that was told: how long it lasts is evidence once.
-    told: bool,
+    claim: Spell,
     /// Voters of the last membership that somebody told, by resource.
     voters: Option<(String, usize)>,
 }
@@ -44,15 +42,10 @@ impl Invariant for AvailableIsTrue {
         let claims = resource.condition("Available") == Some(true);
         let lost = voters > 0 && answer < voters / 2 + 1;
         if !claims || !lost || look.hindered || resource.deleting {
-            (self.since, self.told) = (None, false);
+            self.claim.end();
             return None;
         }
-        let since = *self.since.get_or_insert(look.at);
-        if self.told || look.at.saturating_sub(since) <= BOUND {
-            return None;
-        }
-        self.told = true;
-        let lasted = lasted(since, look.at, BOUND);
+        let lasted = self.claim.outlasts(BOUND, look.at)?;
         Some(format!(
             "the status said Available {lasted} while {answer} of {voters} voters answered"
         ))

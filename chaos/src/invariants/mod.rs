@@ -61,6 +61,34 @@ pub trait Invariant {
     fn judge(&mut self, look: &Observation) -> Option<String>;
 }
 
+/// Something that is wrong only once it has lasted.
+#[derive(Default)]
+struct Spell {
+    since: Option<Duration>,
+    /// Whether that was told: how long it lasts is evidence once.
+    told: bool,
+    longest: Duration,
+}
+
+impl Spell {
+    /// It is not so now.
+    fn end(&mut self) {
+        (self.since, self.told) = (None, false);
+    }
+
+    /// It is so at this time. For how long, in words, when that has just become too long.
+    fn outlasts(&mut self, allowed: Duration, at: Duration) -> Option<String> {
+        let since = *self.since.get_or_insert(at);
+        let so_far = at.saturating_sub(since);
+        self.longest = self.longest.max(so_far);
+        if self.told || so_far <= allowed {
+            return None;
+        }
+        self.told = true;
+        Some(lasted(since, at, allowed))
+    }
+}
+
 /// How long something lasted, in words, where less is allowed.
 fn lasted(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::{Invariant, lasted};
+use super::{Invariant, Spell};
 use crate::{Observation, observation::Pod};
 
 /// Time that a status may lag behind a pod that stopped.
@@ -17,17 +17,14 @@ pub const GRACE: Duration = Duration::from_secs(3);
 /// Remembers since when the status claims too much.
 #[derive(Default)]
 pub struct ReadyIsTrue {
-    since: Option<Duration>,
-    /// Whether that was told: how long it lasts is evidence once.
-    told: bool,
-    longest: Duration,
+    claim: Spell,
 }
 
 impl ReadyIsTrue {
     /// The longest time for which the status has claimed too much, allowed or not.
     #[must_use]
     pub fn longest(&self) -> Duration {
-        self.longest
+        self.claim.longest
     }
 }
 
@@ -50,16 +47,10 @@ impl Invariant for ReadyIsTrue {
             .map(|resource| resource.ready)
             .filter(|it| *it > running && !look.hindered)
         else {
-            (self.since, self.told) = (None, false);
+            self.claim.end();
             return None;
         };
-        let since = *self.since.get_or_insert(look.at);
-        self.longest = self.longest.max(look.at.saturating_sub(since));
-        if self.told || look.at.saturating_sub(since) <= GRACE {
-            return None;
-        }
-        self.told = true;
-        let lasted = lasted(since, look.at, GRACE);
+        let lasted = self.claim.outlasts(GRACE, look.at)?;
         Some(format!("the status said {ready} ready {lasted} while {running} pods ran"))
     }
 }

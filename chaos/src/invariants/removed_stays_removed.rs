@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Invariant, lasted, membership::Believed};
+use super::{Invariant, Spell, membership::Believed};
 use crate::{Observation, observation::Pod};
 
 /// Time that an operator has to end such a member: a kubelet starts it, and asks nobody.
@@ -21,9 +21,7 @@ pub const BOUND: Duration = Duration::from_secs(20);
 pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, Known>,
     /// Since when one that was removed serves by itself.
-    serves_since: Option<Duration>,
-    /// Whether that was told: how long it lasts is evidence once.
-    told: bool,
+    alone: Spell,
 }
 
 #[derive(Default)]
@@ -58,15 +56,10 @@ impl RemovedStaysRemoved {
         };
         let mut serving = look.pods.iter().filter(|pod| pod.ready && !pod.deleting);
         let Some(pod) = serving.find(is_back).filter(|_| !look.hindered) else {
-            (self.serves_since, self.told) = (None, false);
+            self.alone.end();
             return None;
         };
-        let since = *self.serves_since.get_or_insert(look.at);
-        if self.told || look.at.saturating_sub(since) <= BOUND {
-            return None;
-        }
-        self.told = true;
-        let lasted = lasted(since, look.at, BOUND);
+        let lasted = self.alone.outlasts(BOUND, look.at)?;
         Some(format!("{} was removed, and served a cluster of its own {lasted}", pod.name))
     }
 

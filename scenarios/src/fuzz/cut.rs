@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::scenario::{Action, Instruction, Scenario, Span};
-
-/// The story goes on for this long, so that a smaller one may take a little longer to get there.
-const AFTERWARDS: Duration = Duration::from_secs(3);
+use crate::{
+    report::AFTERWARDS,
+    scenario::{Action, Instruction, Scenario, Span},
+};
 
 /// A moment of a story.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

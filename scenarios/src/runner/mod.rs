@@ -27,7 +27,7 @@ use chaos::{
 use self::schedule::FaultSchedule;
 pub use crate::run::{Event, Outcome};
 use crate::{
-    report::{Moment, StepReport, Untested, Verdict},
+    report::{AFTERWARDS, Moment, StepReport, Untested, Verdict},
     run::{About, ClusterSnapshot, Mark, Request, Soak},
     scenario::{
         Action, Deed, Instruction, Scenario, Step, Volumes,
@@ -40,9 +40,6 @@ use crate::{
 
 /// Time between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-
-/// A run that ends with a broken rule goes on for this long, to show what came of it.
-const AFTERWARDS: Duration = Duration::from_secs(3);
 
 /// Why a run stopped early.
 #[derive(Debug)]

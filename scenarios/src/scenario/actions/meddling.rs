@@ -68,13 +68,8 @@ pub(super) static ROWS: &[&Row] = &[
 pub static DELETE_AUTHORITY: Row = Row {
     words: "delete the Secret of the certificate authority",
     meaning: "the user wants another authority, since somebody may know the key of this one",
-    tell: |story, _| {
-        story.exists()?;
-        story.awaits_signer = true;
-        Ok(())
-    },
     act: |user, cluster, _| Box::pin(user.delete_authority(&cluster.name)),
-    ..USUAL
+    ..super::others::OF_AN_ISSUER
 };
 
 pub static REAPPLY: Row = Row {

@@ -77,7 +77,7 @@ pub static DELETE_TENANT: Row = Row {
 };
 
 /// Members restart whenever somebody else signs, and as clients come to trust him.
-const OF_AN_ISSUER: Row = Row {
+pub(super) const OF_AN_ISSUER: Row = Row {
     tell: |story, _| {
         story.exists()?;
         story.awaits_signer = true;

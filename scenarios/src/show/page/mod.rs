@@ -17,15 +17,12 @@ use std::{fmt::Write, time::Duration};
 use self::chronicle::Chronicle;
 use super::{markup::escape, seconds, took};
 use crate::{
-    report::{Report, Verdict},
+    report::{AFTERWARDS, Report, Verdict},
     scenario::Scenario,
 };
 
 /// What fits on a screen.
 const THE_END: Duration = Duration::from_secs(120);
-
-/// What is shown at first of the time after a rule was broken.
-const AFTERWARDS: Duration = Duration::from_secs(3);
 
 /// The page of a run.
 #[must_use]
