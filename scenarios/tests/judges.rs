@@ -192,6 +192,18 @@ step "every write is stored, and proven"
   expect the status names "Continuous" within 60s
 "#;
 
+/// Two drills, one after the other.
+const DRILLED: &str = r#"
+cluster demo: size 1, version 3.6.17, volumes deleted with it
+
+step "proven twice"
+  create the cluster
+  expect 1 member within 60s
+  schedule backups and drills every 2m
+  expect a drill passes within 5m
+  expect a drill passes within 3m
+"#;
+
 /// The volumes of an earlier cluster are kept, and nobody has said that they do not count.
 const KEPT: &str = r#"
 cluster demo: size 1, version 3.6.17
@@ -241,7 +253,7 @@ fn breaks(story: &str, planted: &str, rule: &str) {
 
 #[test]
 fn the_good_operator_breaks_none() {
-    for story in [STORY, BACKUP, TLS, AUTHORITY, BACK, TWO, KEPT] {
+    for story in [STORY, BACKUP, TLS, AUTHORITY, BACK, TWO, KEPT, DRILLED] {
         let run = run(story, None);
         assert_eq!(run["verdict"], "pass", "{run}");
     }
@@ -347,6 +359,18 @@ fn a_word_that_counts_again_and_again() {
 #[test]
 fn a_cluster_that_begins_beside_volumes_that_are_kept() {
     fails(KEPT, "takes-its-own-advice", "EarlierClusterKept");
+}
+
+#[test]
+fn drills_that_never_come() {
+    fails(DRILLED, "no-word-of-backups", "a drill passes within 5m");
+}
+
+#[test]
+fn a_drill_that_has_passed_does_not_count_again() {
+    let run = run(&DRILLED.replace("within 3m", "within 30s"), None);
+    let reason = run["reason"].as_str().expect("a reason");
+    assert!(reason.contains("a drill passes within 30s"), "{reason}");
 }
 
 const MOMENT_IS_BACK: &str = "the cluster is restored";

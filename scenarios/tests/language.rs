@@ -141,6 +141,10 @@ fn a_story_that_cannot_be_is_refused() {
             "there is no backup: `back up the cluster` comes first",
         ),
         (
+            "create the cluster\nexpect a drill passes within 5m",
+            "`schedule backups and drills every 5m` comes first",
+        ),
+        (
             "create the cluster\nallow more pods again",
             "`allow no more pods than the cluster has members` comes first",
         ),

@@ -90,6 +90,7 @@ impl State {
             }
             Expectation::BackedUp { .. }
             | Expectation::Restored { .. }
+            | Expectation::Drilled { .. }
             | Expectation::MomentStored { .. }
             | Expectation::MomentReadable
             | Expectation::BackupReadable

@@ -77,6 +77,7 @@ impl Run<'_> {
             | Expectation::Restored { .. }
             | Expectation::MomentStored { .. }
             | Expectation::MomentReadable => self.data_is_safe(expectation).await,
+            Expectation::Drilled { within } => self.drilled(expectation, *within).await,
             Expectation::StatusNames { text, within } => {
                 let named = |look: &Observation| names(look, text);
                 self.wait_for(expectation, within.duration(), named).await
@@ -89,6 +90,17 @@ impl Run<'_> {
                 Some(violation) => Err(unsafe_because(expectation, violation)),
             },
         }
+    }
+
+    async fn drilled(&mut self, expectation: &Expectation, within: Span) -> Result<(), Stopped> {
+        self.look().await?;
+        let passed = |look: &Observation| look.resource.as_ref()?.drilled.clone();
+        let before = self.last.as_ref().and_then(passed);
+        let another = |look: &Observation| match passed(look) {
+            Some(now) if Some(&now) != before.as_ref() => Ok(()),
+            _ => Err(format!("none has passed, and {}", said(look))),
+        };
+        self.wait_for(expectation, within.duration(), another).await
     }
 
     async fn wait_for(
@@ -317,9 +329,13 @@ fn names(look: &Observation, text: &str) -> Result<(), String> {
     if conditions.any(|it| it.reason.contains(text) || it.message.contains(text)) {
         return Ok(());
     }
-    let said = resource.conditions.iter().map(|it| format!("{}: {}", it.reason, it.message));
-    let said: Vec<String> = said.collect();
-    Err(format!("the status says: {}", said.join("; ")))
+    Err(said(look))
+}
+
+fn said(look: &Observation) -> String {
+    let conditions = look.resource.iter().flat_map(|it| &it.conditions);
+    let said: Vec<String> = conditions.map(|it| format!("{}: {}", it.reason, it.message)).collect();
+    format!("the status says: {}", said.join("; "))
 }
 
 /// What must not change while nothing is asked for.

@@ -138,6 +138,8 @@ pub enum Expectation {
     MomentStored { within: Span },
     /// It can be read, unless clients have written other values since.
     MomentReadable,
+    /// One more drill has passed.
+    Drilled { within: Span },
     /// An application with keys of its own can use those alone, or nothing any more.
     Tenant {
         /// Whether it may still use them.
@@ -175,6 +177,7 @@ impl Expectation {
             | Self::BackupNames { within, .. }
             | Self::Restored { within }
             | Self::MomentStored { within }
+            | Self::Drilled { within }
             | Self::Tenant { within, .. }
             | Self::StatusNames { within, .. } => within.duration(),
             Self::Stays { lasting, .. } => lasting.duration(),

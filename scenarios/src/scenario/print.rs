@@ -125,6 +125,7 @@ impl fmt::Display for Expectation {
             Self::MomentStored { within } => {
                 write!(f, "expect what was noted is stored within {within}")
             }
+            Self::Drilled { within } => write!(f, "expect a drill passes within {within}"),
             Self::MomentReadable => f.write_str("expect what was noted is readable"),
             Self::NothingLeft { within } => write!(f, "expect nothing is left within {within}"),
             Self::OnlyVolumesLeft { within } => {

@@ -11,6 +11,9 @@ const NO_SECOND: &str =
 
 const NO_TENANT: &str = "there is no EtcdUser at this point: `create an EtcdUser` comes first";
 
+const NO_DRILLS: &str =
+    "there are no drills at this point: `schedule backups and drills every 5m` comes first";
+
 const GUEST: &str =
     "the cluster is a guest of others at this point: `let the others go` comes first";
 
@@ -50,7 +53,9 @@ pub struct Story {
     pub noted: bool,
     /// A backup was asked for.
     pub backed_up: bool,
-    /// It is to take the place of what the cluster has.
+    /// Backups and drills are scheduled.
+    pub has_drills: bool,
+    /// A backup is to take the place of what the cluster has.
     pub goes_back: bool,
     /// What the user may go back to, once every write is to be stored.
     pub moment: Option<Moment>,
@@ -84,6 +89,7 @@ impl Story {
             paused: false,
             noted: false,
             backed_up: false,
+            has_drills: false,
             goes_back: false,
             moment: None,
             own: own.to_vec(),
@@ -115,7 +121,7 @@ impl Story {
     /// The user creates the cluster as the heading has it.
     pub(super) fn create(&mut self) -> Result<(), String> {
         self.is_absent()?;
-        self.created = true;
+        (self.created, self.has_drills) = (true, false);
         self.be_as_first();
         Ok(())
     }
@@ -211,6 +217,7 @@ impl Story {
             | Expectation::BackupNames { .. }
             | Expectation::BackupReadable
             | Expectation::Restored { .. }
+            | Expectation::Drilled { .. }
             | Expectation::MomentStored { .. }
             | Expectation::MomentReadable => self.expect_data(expectation)?,
             Expectation::NoStall { .. } | Expectation::WritesReadable => self.readable()?,
@@ -243,6 +250,12 @@ impl Story {
                 );
             }
             Expectation::BackupReadable => self.exists().map(drop)?,
+            Expectation::Drilled { .. } => {
+                self.exists()?;
+                if !self.has_drills {
+                    return Err(NO_DRILLS.to_owned());
+                }
+            }
             Expectation::MomentStored { .. } => {
                 self.exists()?;
                 if self.moment < Some(Moment::Noted) {

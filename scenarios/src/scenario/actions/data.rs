@@ -36,6 +36,7 @@ pub static SCHEDULE: Row = Row {
     meaning: "the user has the cluster backed up on schedule, and the latest backup restored and compared as often",
     tell: |story, it| {
         story.exists()?;
+        story.has_drills = true;
         schedule(it.span()).map(drop)
     },
     act: |user, cluster, it| {

@@ -81,6 +81,11 @@ pub(super) static SENTENCES: &[Sentence] = &[
         |values| span(values).map(|within| Expectation::MomentStored { within }),
     ),
     read(
+        "expect a drill passes within <duration>",
+        "the status tells of one more backup that was restored and found whole",
+        |values| span(values).map(|within| Expectation::Drilled { within }),
+    ),
+    read(
         "expect the EtcdUser reaches its keys alone within <duration>",
         "etcd takes its writes of keys that begin with `tenant/`, and of no others",
         |values| tenant(values, true),
