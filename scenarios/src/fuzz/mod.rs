@@ -5,10 +5,11 @@
 //! Always holds: a seed gives the same scenario and the same outcome in the same build.
 //! Deliberately does not know: how many attempts are made, and by which process.
 //!
-//! Reading order: this file, [`generate`], `theme`, [`story`], [`fair`] (which schedules prove something), [`cut`], [`shrink`];
-//! then [`soak`], and campaigns: [`crew`] (many processes, each a [`worker`]), [`situations`] (what is to be reached),
+//! Reading order: this file, [`generate`], `theme`, [`story`], `aside`, [`fair`] (which schedules prove something), [`cut`],
+//! [`shrink`]; then [`soak`], and campaigns: [`crew`] (many processes, each a [`worker`]), [`situations`] (what is to be reached),
 //! [`tally`] and [`found`] (what came out), [`smaller`] (what came out, made small in time).
 
+mod aside;
 pub mod crew;
 pub mod cut;
 pub mod fair;

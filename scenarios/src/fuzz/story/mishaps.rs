@@ -11,7 +11,7 @@ use chaos::{
 };
 use rand::Rng;
 
-use super::{CONVERGES, Story, heal, wait};
+use super::{CONVERGES, Story, heal, until_healed, wait};
 use crate::{
     faults::{Fault, ScheduledFault},
     scenario::{
@@ -34,7 +34,7 @@ const STORED: u64 = 900_000;
 /// How often the second accident follows the first.
 const AGAIN: f64 = 0.5;
 
-/// How often a member has fallen behind when the cluster is backed up.
+/// How often a member falls behind while the cluster is backed up, or followed.
 const BEHIND: f64 = 0.7;
 
 /// How often EtcdBackups come back without their status.
@@ -130,13 +130,9 @@ impl Story {
     /// Somebody has deleted everything, and the cluster goes back to a moment before, while things go wrong.
     pub(in crate::fuzz) fn go_back_to_a_moment(&mut self) -> Step {
         let mut instructions = Vec::new();
-        if self.told.moment.is_none() {
-            instructions.extend(
-                Span::from_millis(10_000).map(|span| STORE_WRITES.with([Value::Span(span)])),
-            );
-            self.told.moment = Some(Moment::Followed);
-        }
+        self.store_writes(&mut instructions);
         instructions.extend(wait(self.random.random_range(1..=12) * 5_000));
+        instructions.extend(self.fall_behind());
         self.act(&mut instructions, NOTE_MOMENT.once());
         instructions.extend(self.strikes(2, Duration::from_secs(15), true, false));
         instructions.extend(wait(self.random.random_range(3..=24) * 5_000));
@@ -153,16 +149,49 @@ impl Story {
         Step { title: "back to a moment".to_owned(), instructions }
     }
 
+    /// The store has writes of which no survivor has heard, and etcd gives their revisions to others.
+    pub(in crate::fuzz) fn go_back_after_a_recovery(&mut self) -> Vec<Step> {
+        if !self.may_restore() {
+            return vec![self.lose_quorum(), self.end()];
+        }
+        let mut instructions = Vec::new();
+        self.store_writes(&mut instructions);
+        instructions.extend(wait(10_000));
+        let survivors = self.size() / 2 + 1..self.size();
+        instructions.extend(survivors.filter_map(|ordinal| until_healed("cut off", ordinal)));
+        instructions.extend(wait(3_000));
+        instructions.push(FILL.with([Value::Number(1)]));
+        self.act(&mut instructions, NOTE_MOMENT.once());
+        instructions.extend(wait(15_000));
+        instructions.extend(self.lose_majority());
+        instructions.extend(self.for_a_while());
+        heal(&mut instructions);
+        self.recover(&mut instructions);
+        let recovery = Step { title: "a survivor that has fallen behind".to_owned(), instructions };
+        vec![recovery, self.go_back_to_a_moment(), self.end()]
+    }
+
+    fn store_writes(&mut self, instructions: &mut Vec<Instruction>) {
+        if let (None, Some(span)) = (self.told.moment, Span::from_millis(10_000)) {
+            self.act(instructions, STORE_WRITES.with([Value::Span(span)]));
+        }
+    }
+
+    /// Mostly, where the others can do without it, a member does not hear of what is written next.
+    fn fall_behind(&mut self) -> Vec<Instruction> {
+        if self.size() < 3 || !self.random.random_bool(BEHIND) {
+            return Vec::new();
+        }
+        until_healed("cut off", 2).into_iter().chain(wait(3_000)).collect()
+    }
+
     /// A backup that is complete, whatever went wrong meanwhile.
     fn back_up(&mut self) -> Vec<Instruction> {
-        let mut instructions = Vec::new();
-        if self.size() >= 3 && self.random.random_bool(BEHIND) {
-            instructions.extend(cut_off(self.size() - 1));
-            instructions.extend(wait(3_000));
-        }
+        // Without room, the backup would be made only when nobody is behind any more.
+        let fits = self.random.random_bool(FITS);
+        let mut instructions = if fits { Vec::new() } else { self.fall_behind() };
         // They come after the user has read what the backup is to have, which takes a majority.
         instructions.extend(self.strikes(2, Duration::from_secs(10), true, false));
-        let fits = self.random.random_bool(FITS);
         if fits {
             self.act(&mut instructions, FIT_PODS.once());
         }
@@ -178,20 +207,25 @@ impl Story {
 
     /// A majority is gone with its volumes, and the user follows the advice.
     pub(in crate::fuzz) fn lose_quorum(&mut self) -> Step {
+        let mut instructions = self.lose_majority();
+        self.recover(&mut instructions);
+        Step { title: "quorum is lost".to_owned(), instructions }
+    }
+
+    fn lose_majority(&self) -> Vec<Instruction> {
         let lost = Fault::named("delete the pod and the volume of");
         let lose = |ordinal| {
             let (trigger, fault) = (Trigger::Now, lost?.hitting(Target::Ordinal(ordinal)));
             Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
         };
-        let mut instructions: Vec<Instruction> = (0..=self.size() / 2).filter_map(lose).collect();
-        if let Some(within) = Span::from_millis(CONVERGES) {
-            let text = "kubectl annotate".to_owned();
-            let advice = Expectation::StatusNames { text, within };
-            instructions.push(Instruction::Expect(advice));
-        }
+        (0..=self.size() / 2).filter_map(lose).collect()
+    }
+
+    fn recover(&mut self, instructions: &mut Vec<Instruction>) {
+        let text = "kubectl annotate".to_owned();
+        instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
         instructions.push(APPROVE.once());
-        self.settle(&mut instructions, false);
-        Step { title: "quorum is lost".to_owned(), instructions }
+        self.settle(instructions, false);
     }
 
     /// The database reaches its quota. Clients empty it, or the user gives it more room, and then things go wrong.
@@ -214,14 +248,6 @@ impl Story {
         instructions.extend(expect(available));
         Step { title: "the database is full".to_owned(), instructions }
     }
-}
-
-/// Until all is healed. Announced, for its pod may be away by another fault.
-fn cut_off(ordinal: u32) -> Option<Instruction> {
-    let fault = Fault::named("cut off")?.hitting(Target::Ordinal(ordinal));
-    let fault = fault.lasting(Span::from_millis(60_000)?);
-    let trigger = Trigger::In(Span::from_millis(1)?);
-    Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
 }
 
 /// With the time that anything may take.

@@ -12,13 +12,16 @@ mod upkeep;
 
 use std::time::Duration;
 
-use chaos::{Span, fault::Trigger};
+use chaos::{
+    Span,
+    fault::{Target, Trigger},
+};
 use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::Reach};
 
 use super::swarm::Swarm;
 use crate::{
-    faults::{Fault, Place},
+    faults::{Fault, Place, ScheduledFault},
     scenario::{
         Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
         actions::{
@@ -68,10 +71,8 @@ pub struct Story {
     pub(super) loses_quorum: bool,
     /// It goes back to a backup in place.
     pub(super) goes_back: bool,
-    /// It joins a cluster that runs.
-    pub(super) joins: bool,
-    /// It is left to members that the user runs himself, and taken back.
-    pub(super) moves_out: bool,
+    /// It has taken over from members that the user ran himself.
+    has_moved: bool,
 }
 
 impl Story {
@@ -95,8 +96,7 @@ impl Story {
             fills_up: false,
             loses_quorum: false,
             goes_back: false,
-            joins: false,
-            moves_out: false,
+            has_moved: false,
         }
     }
 
@@ -131,9 +131,6 @@ impl Story {
     }
 
     pub(super) fn create(&mut self) -> Step {
-        if self.joins {
-            return self.join();
-        }
         let count = self.random.random_range(0..=2);
         let mut instructions = self.strikes(count, Duration::from_secs(8), false, false);
         instructions.push(CREATE.once());
@@ -172,18 +169,6 @@ impl Story {
         Step { title: format!("change {number}"), instructions }
     }
 
-    /// A backup has to be readable by the version that the cluster was first created with, and its volume has to
-    /// be where the new member is. What a recovery has kept would be left.
-    pub(super) fn may_lose_everything(&self, first: EtcdVersion) -> bool {
-        let readable = self.told.version.minor == first.minor;
-        readable && self.may_restore()
-    }
-
-    /// Members elsewhere are of the release that the cluster was created with.
-    pub(super) fn may_move_out(&self, first: EtcdVersion) -> bool {
-        self.moves_out && self.runs_version && self.size() > 0 && self.told.version == first
-    }
-
     pub(super) fn may_go_back(&self) -> bool {
         self.goes_back && self.may_restore()
     }
@@ -201,10 +186,17 @@ impl Story {
         self.volumes_grow && self.told.volume < LARGEST_VOLUME
     }
 
-    fn may_restore(&self) -> bool {
-        let has_data = self.size() > 0 && !self.loses_quorum && !self.node_gone;
-        // A volume that is nearly full has no room for another copy.
-        has_data && !self.fills && !self.fills_up && self.volumes == Reach::Everywhere
+    pub(super) fn may_restore(&self) -> bool {
+        self.size() > 0 && self.has_room_to_restore()
+    }
+
+    /// A volume that is nearly full has no room for another copy, and that of the backups has to be where members are.
+    pub(super) fn has_room_to_restore(&self) -> bool {
+        !self.node_gone && !self.fills && !self.fills_up && self.volumes == Reach::Everywhere
+    }
+
+    pub(super) fn has_noted_a_moment(&self) -> bool {
+        self.told.moment.is_some()
     }
 
     pub(super) fn end(&mut self) -> Step {
@@ -213,7 +205,7 @@ impl Story {
             instructions.push(Instruction::Expect(Expectation::WritesReadable));
         }
         // A recovery keeps the volumes of the others, also when the cluster goes.
-        if self.random.random_bool(0.3) && !self.loses_quorum && !self.moves_out && !self.joins {
+        if self.random.random_bool(0.3) && !self.loses_quorum && !self.has_moved {
             let strikes = self.strikes(1, Duration::from_secs(3), false, false);
             let struck = !strikes.is_empty();
             instructions.extend(strikes);
@@ -323,6 +315,14 @@ fn heal(instructions: &mut Vec<Instruction>) {
         instructions.extend(wait(left.as_secs() * 1_000 + 2_000));
     }
     instructions.push(heal);
+}
+
+/// Announced, for the pod may be away by another fault.
+fn until_healed(words: &str, ordinal: u32) -> Option<Instruction> {
+    let fault = Fault::named(words)?.hitting(Target::Ordinal(ordinal));
+    let fault = fault.lasting(Span::from_millis(1_200_000)?);
+    let trigger = Trigger::In(Span::from_millis(1)?);
+    Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
 }
 
 fn takes_machine(fault: &Fault) -> bool {

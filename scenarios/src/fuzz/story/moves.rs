@@ -20,7 +20,7 @@ use crate::scenario::{
 
 impl Story {
     /// The cluster begins as part of one that runs, while things go wrong, and takes its place.
-    pub(super) fn join(&mut self) -> Step {
+    pub(in crate::fuzz) fn join(&mut self) -> Step {
         let hosts = if self.random.random_bool(0.3) { 1 } else { 3 };
         let mut instructions = vec![RUN_ELSEWHERE.with([Value::Number(hosts)])];
         instructions.extend(self.strikes(2, Duration::from_secs(15), false, false));
@@ -47,6 +47,7 @@ impl Story {
 
     /// Guests come to be the hosts.
     fn take_over(&mut self, instructions: &mut Vec<Instruction>) {
+        self.has_moved = true;
         instructions.extend(wait(self.random.random_range(3..=25) * 1_000));
         heal(instructions);
         instructions.extend(named("OthersStay"));

@@ -1,6 +1,6 @@
 //! What a user does on a day on which he looks after his cluster.
 //!
-//! Owns: keeping the operator from the members, renewing them, and another certificate authority.
+//! Owns: keeping the operator from the members, renewing them, an edit that has to wait, and another certificate authority.
 //! Always holds: a wish to be left alone has stood for longer than what was begun may take, before there is anything to do.
 
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use chaos::invariants::hands_are_off::UNDER_WAY;
 use rand::Rng;
 
-use super::{Story, heal, mishaps::expect, wait};
+use super::{Story, heal, mishaps::expect, until_healed, wait};
 use crate::scenario::{
     Expectation, Instruction, Step,
     actions::{
@@ -21,6 +21,15 @@ use crate::scenario::{
 
 /// Milliseconds until shortly before members are restarted for a new authority.
 const SIGNS_SOON: u64 = 280_000;
+
+/// Milliseconds from after that until shortly before they are restarted once more, to forget the old one.
+const FORGETS_SOON: u64 = 580_000;
+
+/// How often a story goes on until then: that costs as much as two others.
+const FORGETS: f64 = 0.25;
+
+/// Milliseconds until Kubernetes takes the pods of a silent kubelet for not ready.
+const NOT_READY: u64 = 60_000;
 
 impl Story {
     /// The cluster is paused while things go wrong, and another size is asked for.
@@ -48,6 +57,18 @@ impl Story {
         Step { title: "restarts wait".to_owned(), instructions }
     }
 
+    /// An edit waits, since the member that is restarted last has a silent kubelet. The next step heals that.
+    pub(in crate::fuzz) fn spend_the_budget(&mut self) -> Step {
+        let mut instructions = Vec::from_iter(until_healed("stop the kubelet of", 0));
+        instructions.extend(wait(NOT_READY));
+        self.act(&mut instructions, LIMIT_MEMORY.with([Value::Number(768)]));
+        // It has to say so still, and not only at first.
+        instructions.extend(wait(20_000));
+        let text = "DisruptionBudgetSpent".to_owned();
+        instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
+        Step { title: "no eviction now".to_owned(), instructions }
+    }
+
     /// Volumes grow and members get another version, while things go wrong.
     pub(in crate::fuzz) fn renew(&mut self) -> Step {
         let mut instructions = self.strikes(2, Duration::from_secs(20), true, false);
@@ -64,16 +85,19 @@ impl Story {
         self.act(&mut instructions, DELETE_AUTHORITY.once());
         instructions.extend(self.for_a_while());
         heal(&mut instructions);
-        instructions.extend(wait(SIGNS_SOON));
-        instructions.extend(self.strikes(2, Duration::from_secs(40), true, false));
-        instructions.extend(wait(40_000));
-        heal(&mut instructions);
+        let forgets = self.random.random_bool(FORGETS).then_some(FORGETS_SOON);
+        for soon in [SIGNS_SOON].into_iter().chain(forgets) {
+            instructions.extend(wait(soon));
+            instructions.extend(self.strikes(2, Duration::from_secs(40), true, false));
+            instructions.extend(wait(40_000));
+            heal(&mut instructions);
+        }
         let count = self.size();
         instructions.extend(expect(|within| Expectation::Members { count, within }));
         Step { title: "another authority".to_owned(), instructions }
     }
 
-    fn for_a_while(&mut self) -> Option<Instruction> {
+    pub(super) fn for_a_while(&mut self) -> Option<Instruction> {
         wait(self.random.random_range(3..=20) * 1_000)
     }
 }
