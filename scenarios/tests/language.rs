@@ -142,7 +142,7 @@ fn a_story_that_cannot_be_is_refused() {
         ),
         (
             "create the cluster\nexpect a drill passes within 5m",
-            "`schedule backups and drills every 5m` comes first",
+            "`schedule backups and drills every 2m` comes first",
         ),
         (
             "create the cluster\nallow more pods again",

@@ -1,16 +1,11 @@
 //! What goes on beside the changes of a made-up story.
 //!
 //! Owns: lines that are put between those of a step: a second cluster, a rule of the house, a tenant, drills.
-//! Always holds: each begins while things go wrong, and what it expects comes after `heal everything`. Where no step
-//! fits, the story stays as it is.
-//! Deliberately does not know: how often each comes.
+//! Always holds: what each expects comes after `heal everything`. Where no step fits, the story stays as it is.
+//! Deliberately does not know: what a story is about.
 
 use chaos::Span;
-use rand::{
-    Rng,
-    rngs::SmallRng,
-    seq::{IndexedMutRandom, IndexedRandom},
-};
+use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
 use super::story::CONVERGES;
 use crate::scenario::{
@@ -52,15 +47,15 @@ const RESTARTED: f64 = 0.04;
 /// How often every write is stored beside scheduled backups, so that drills go through the log.
 const FOLLOWED: f64 = 0.5;
 
-/// Milliseconds until a drill has passed. One that a fault has spoilt is given up after 15 minutes, and then the next begins.
-const DRILLED: u64 = 1_200_000;
+/// Milliseconds until a drill has passed: the kubelet lets a pod that has failed a few times wait for up to five minutes.
+const DRILLED: u64 = 600_000;
 
 /// One of the steps between the first and the last in which things go wrong until all is healed, and where that
 /// is.
 fn change_with_faults<'a>(
     steps: &'a mut [Step],
     random: &mut SmallRng,
-    fits: impl Fn(&Step, usize) -> bool,
+    fits: impl Fn(&Step) -> bool,
 ) -> Option<(&'a mut Step, usize)> {
     let [_, changes @ .., _] = steps else {
         return None;
@@ -68,24 +63,24 @@ fn change_with_faults<'a>(
     let heal = Instruction::Do(Action::Heal);
     let fitting = changes.iter_mut().filter_map(|step| {
         let healed = step.instructions.iter().position(|it| *it == heal)?;
-        fits(step, healed).then_some((step, healed))
+        fits(step).then_some((step, healed))
     });
     let mut fitting: Vec<_> = fitting.collect();
     let chosen = (!fitting.is_empty()).then(|| random.random_range(0..fitting.len()))?;
     Some(fitting.swap_remove(chosen))
 }
 
-/// The user changes how clients connect, some time before all is to be well: a status that has not heard of it yet
-/// would be taken for the end of it.
+/// The user changes how clients connect, some time before all is to be well.
 pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRng) {
     let other = if has_tls { &DISABLE_TLS } else { &REQUIRE_TLS };
     let mode = [other, &PREFER_TLS].choose(random).copied();
-    let chosen = change_with_faults(steps, random, |_, healed| healed > 0);
+    let chosen = change_with_faults(steps, random, |_| true);
     let Some(((step, healed), mode)) = chosen.zip(mode) else {
         return;
     };
-    // Everybody waits for a while right before.
-    let before = healed - 1;
+    let Some(before) = before_the_last_wait(step, healed) else {
+        return;
+    };
     let at = random.random_range(0..=before);
     if !random.random_bool(ISSUED) {
         return step.instructions.insert(at, mode.once());
@@ -110,10 +105,10 @@ pub(super) fn keep_hands_off(steps: &mut [Step], random: &mut SmallRng) {
         it if it < PAUSED + HELD + RESTARTED => (&RESTART_ALL, None),
         _ => return,
     };
-    let Some((step, healed)) = change_with_faults(steps, random, |it, _| is_change(it)) else {
+    let Some((step, healed)) = change_with_faults(steps, random, is_change) else {
         return;
     };
-    let at = random.random_range(0..=healed);
+    let at = random.random_range(0..=before_the_last_wait(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.once()));
     step.instructions.insert(at, first.once());
 }
@@ -122,7 +117,7 @@ pub(super) fn keep_hands_off(steps: &mut [Step], random: &mut SmallRng) {
 /// new pods or new volumes, and nobody who serves may be given up for one.
 pub(super) fn make_a_rule(steps: &mut [Step], random: &mut SmallRng) {
     // No moment is stored while the pod for that is refused.
-    let fits = |step: &Step, _| !step.instructions.contains(&NOTE_MOMENT.once());
+    let fits = |step: &Step| !step.instructions.contains(&NOTE_MOMENT.once());
     let Some((step, healed)) = change_with_faults(steps, random, fits) else {
         return;
     };
@@ -143,23 +138,30 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
         return;
     };
     // Other steps take the cluster away, or have a backup of their own in mind.
-    let fits = |step: &Step, _| is_change(step) && serves(step);
-    let Some((step, healed)) = change_with_faults(steps, random, fits) else {
+    let fits = |step: &Step| is_change(step) && serves(step);
+    let Some((step, _)) = change_with_faults(steps, random, fits) else {
         return;
     };
     let mut before = vec![OWN_SERVICE.once(), SCHEDULE.with([Value::Span(every)])];
-    let mut after = vec![Instruction::Expect(Expectation::Drilled { within })];
     if random.random_bool(FOLLOWED) {
         before.push(STORE_WRITES.with([Value::Span(stored)]));
-        // The first has no backup before its own to begin with.
-        after.extend_from_within(..);
     }
-    step.instructions.splice(healed + 1..=healed, after);
     step.instructions.splice(0..0, before);
+    // The second needs the first to have cleaned up, and has a backup before its own to begin with.
+    let passes = Instruction::Expect(Expectation::Drilled { within });
+    step.instructions.extend([passes.clone(), passes]);
+}
+
+/// The last place for a wish in a step. A status that has not heard of it yet would be taken for the end of it, so
+/// everybody waits for a while afterwards.
+fn before_the_last_wait(step: &Step, healed: usize) -> Option<usize> {
+    step.instructions[..healed]
+        .iter()
+        .rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
 }
 
 fn is_change(step: &Step) -> bool {
-    step.title.starts_with("change")
+    step.title.strip_prefix("change ").is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
 /// Nobody is served by a cluster that is stopped.
@@ -175,7 +177,7 @@ pub(super) fn admit_tenant(steps: &mut [Step], random: &mut SmallRng) {
     let Some(within) = Span::from_millis(CONVERGES) else {
         return;
     };
-    let Some((step, healed)) = change_with_faults(steps, random, |step, _| serves(step)) else {
+    let Some((step, healed)) = change_with_faults(steps, random, serves) else {
         return;
     };
     let expect = |admitted| Instruction::Expect(Expectation::Tenant { admitted, within });
@@ -188,12 +190,12 @@ pub(super) fn admit_tenant(steps: &mut [Step], random: &mut SmallRng) {
 /// A second cluster that is there from the beginning and wants something while things go wrong with
 /// the first.
 pub(super) fn put_beside(steps: &mut [Step], random: &mut SmallRng) {
-    let [create, changes @ .., _] = steps else {
+    let [create, _, .., _] = steps else {
         return;
     };
     await_beside(create, 1);
     create.instructions.insert(0, CREATE_BESIDE.with([Value::Number(1)]));
-    let Some(change) = changes.choose_mut(random) else {
+    let Some((change, _)) = change_with_faults(steps, random, |_| true) else {
         return;
     };
     let Some(healed) = await_beside(change, 2) else {

@@ -93,8 +93,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     if comes("rules", RULED) {
         aside::make_a_rule(&mut steps, &mut seed.stream("which rule"));
     }
-    let may_drill = is_plain && story.has_room_to_restore();
-    let drills = is_about(Aside::Drills) || comes("schedule", SCHEDULED) && may_drill;
+    let drills = is_about(Aside::Drills) || comes("schedule", SCHEDULED) && is_plain;
     if drills {
         aside::schedule_drills(&mut steps, &mut seed.stream("its time"));
     }
@@ -168,7 +167,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        fuzz::fair,
+        fuzz::{fair, theme::ROUND},
         scenario::{Action, Instruction, parse},
     };
 
@@ -184,24 +183,55 @@ mod tests {
 
     #[test]
     fn nearly_every_round_of_seeds_tells_of_every_theme() {
-        let made: Vec<String> =
-            (1..=18 * 30).map(|seed| scenario(seed, &Fault::kinds()).to_string()).collect();
-        for sign in [
+        let seeds = 1..=ROUND as u64 * 30;
+        let made: Vec<String> = seeds.map(|it| scenario(it, &Fault::kinds()).to_string()).collect();
+        let signs: [&str; ROUND] = [
             "back to an earlier state",
             "back to a moment",
             "a survivor that has fallen behind",
             "everything is lost",
+            "quorum is lost",
+            "beside its volumes",
+            "somebody errs",
             "the database is full",
             "larger and newer",
             "no eviction now",
+            "step \"join\"",
             "out and in again",
-            "expect a drill passes",
+            "serve clients",
+            "another authority",
             "create an EtcdUser",
-        ] {
+            "expect a drill passes",
+            "step \"paused\"",
+            "restarts wait",
+        ];
+        for sign in signs {
             let tells = |round: &&[String]| round.iter().any(|story| story.contains(sign));
-            let told = made.chunks(18).filter(tells).count();
+            let told = made.chunks(ROUND).filter(tells).count();
             // A machine that is gone for good leaves no room for a restore.
             assert!(told >= 25, "{sign}: {told} of 30");
+        }
+    }
+
+    #[test]
+    fn no_theme_brings_a_fault_that_lasts_and_is_not_asked_for() {
+        let kinds = Vec::from_iter(Fault::named("kill the operator"));
+        assert_eq!(kinds.len(), 1);
+        for seed in 1..=ROUND as u64 * 3 {
+            let made = scenario(seed, &kinds).to_string();
+            assert!(!made.contains("cut off") && !made.contains("kubelet"), "{made}");
+        }
+    }
+
+    #[test]
+    fn the_operator_has_time_to_hear_that_all_are_to_restart() {
+        let made = (1..2_000).map(|seed| scenario(seed, &Fault::kinds()).to_string());
+        let asked: Vec<String> = made.filter(|it| it.contains("all members restarted")).collect();
+        assert!(asked.len() > 20);
+        for story in asked {
+            let lines = story.lines().skip_while(|it| !it.contains("all members restarted"));
+            let mut until_healed = lines.take_while(|it| !it.contains("heal everything"));
+            assert!(until_healed.any(|it| it.starts_with("  wait")), "{story}");
         }
     }
 

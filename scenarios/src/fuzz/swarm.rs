@@ -23,6 +23,9 @@ const LONGEST: Duration = Duration::from_secs(60);
 /// Draws faults.
 pub struct Swarm {
     random: SmallRng,
+    /// All that may go wrong.
+    allowed: Vec<Fault>,
+    /// Those of them that this seed draws from.
     kinds: Vec<Fault>,
 }
 
@@ -31,13 +34,20 @@ impl Swarm {
     #[must_use]
     pub fn new(seed: Seed, of: &[Fault]) -> Self {
         let mut random = seed.stream("swarm");
+        let allowed = of.to_vec();
         let of: Vec<Fault> = of.iter().copied().filter(|kind| kind.row().is_drawn).collect();
         let mut kinds = of.clone();
         kinds.retain(|kind| random.random_bool(kind.row().odds));
         if kinds.is_empty() {
             kinds.extend(of.choose(&mut random));
         }
-        Self { random, kinds }
+        Self { random, allowed, kinds }
+    }
+
+    /// The kind with this name, unless the user has left it out.
+    #[must_use]
+    pub fn allowed(&self, name: &str) -> Option<Fault> {
+        self.allowed.iter().copied().find(|it| it.kind() == name)
     }
 
     /// The next fault, somewhere in the time to come; `None` when there are no kinds to draw from.

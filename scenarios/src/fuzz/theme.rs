@@ -1,8 +1,8 @@
 //! What a made-up story is about, beside its changes and faults.
 //!
 //! Owns: the themes, each in one row: what it needs of its cluster, and its steps. And dealing them out to seeds.
-//! Always holds: themes are dealt like cards, not thrown like dice: seeds 1 to 18 have each of them once, and so have the
-//! next eighteen, in another order. By odds alone the rarest would stay away for a hundred stories now and then.
+//! Always holds: themes are dealt like cards, not thrown like dice: the first round of seeds has each of them once, and so has
+//! the next, in another order. By odds alone the rarest would stay away for a hundred stories now and then.
 //! Deliberately does not know: what happens in a step; that is the story's.
 
 use rand::seq::SliceRandom;
@@ -37,7 +37,7 @@ pub(super) struct Theme {
     pub may_switch_tls: bool,
     /// Its database may be large from the beginning.
     pub may_be_filled: bool,
-    /// A backup is restored: that needs room on a volume that every node reaches.
+    /// A backup is restored, from a volume that every node reaches.
     pub restores: bool,
     /// What only lost members had acknowledged is gone, and no client could tell which it was: so there are none.
     pub loses_quorum: bool,
@@ -68,7 +68,10 @@ const RESTORES: Theme = Theme { restores: true, may_be_filled: false, ..USUAL };
 const WITH_TLS: Theme = Theme { tls: Some(true), may_switch_tls: false, ..USUAL };
 const WITHOUT_TLS: Theme = Theme { tls: Some(false), may_switch_tls: false, ..USUAL };
 
-static THEMES: [Theme; 18] = [
+/// How many there are: so many seeds are a round.
+pub(super) const ROUND: usize = 18;
+
+static THEMES: [Theme; ROUND] = [
     // The cluster goes back to its backup in place.
     Theme { middle: |story| story.may_restore().then(|| story.go_back()), ..RESTORES },
     // It goes back to a moment between two backups.
@@ -84,7 +87,7 @@ static THEMES: [Theme; 18] = [
         loses_quorum: true,
         ..RESTORES
     },
-    // It is backed up, deleted, and begins again with its backup, of the first release.
+    // It is backed up, deleted, and begins again with its backup, in the version that it was created with.
     Theme {
         end: |story| {
             let lost = story.may_restore().then(|| story.lose_everything());
@@ -120,7 +123,11 @@ static THEMES: [Theme; 18] = [
     // It gets larger volumes and another version.
     Theme { middle: |story| story.may_upgrade().then(|| story.renew()), ..USUAL },
     // An edit waits for the disruption budget. Three members have a node each.
-    Theme { begin: |story| vec![story.create(), story.spend_the_budget()], size: Some(3), ..USUAL },
+    Theme {
+        begin: |story| [story.create()].into_iter().chain(story.spend_the_budget()).collect(),
+        size: Some(3),
+        ..USUAL
+    },
     // It joins one that runs.
     Theme {
         begin: |story| vec![story.join()],
@@ -129,7 +136,7 @@ static THEMES: [Theme; 18] = [
         may_be_filled: false,
         ..WITHOUT_TLS
     },
-    // It is left to its user, whose members are of the first release, and taken back.
+    // It is left to its user, whose members run the version that it was created with, and taken back.
     Theme {
         middle: |story| Some(story.move_out()),
         may_upgrade: false,
@@ -148,7 +155,7 @@ static THEMES: [Theme; 18] = [
     // An application gets a certificate of its own.
     Theme { aside: Some(Aside::Tenant), quota_follows: Some(false), ..WITH_TLS },
     // Backups and drills are scheduled, and clients come by a label of their own.
-    Theme { aside: Some(Aside::Drills), waits_long: true, ..RESTORES },
+    Theme { aside: Some(Aside::Drills), waits_long: true, ..USUAL },
     // It is paused for longer than what was begun may take.
     Theme { middle: |story| Some(story.stay_paused()), fewest_members: 0, ..USUAL },
     // Restarts wait for the user's approval for as long.
@@ -176,7 +183,7 @@ mod tests {
 
     use super::*;
 
-    const ROUND: u64 = THEMES.len() as u64;
+    const ROUND: u64 = super::ROUND as u64;
 
     #[test]
     fn every_round_of_seeds_has_every_theme() {

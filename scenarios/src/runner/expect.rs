@@ -98,7 +98,8 @@ impl Run<'_> {
         let before = self.last.as_ref().and_then(passed);
         let another = |look: &Observation| match passed(look) {
             Some(now) if Some(&now) != before.as_ref() => Ok(()),
-            _ => Err(format!("none has passed, and {}", said(look))),
+            Some(last) => Err(format!("none has passed since that of {last}, and {}", said(look))),
+            None => Err(format!("none has ended yet or the last has failed, and {}", said(look))),
         };
         self.wait_for(expectation, within.duration(), another).await
     }

@@ -355,7 +355,10 @@ impl Run<'_> {
         }
         let drilled = |look: &Observation| look.resource.as_ref()?.drilled.clone();
         let (before, now) = (self.last.as_ref().and_then(drilled), drilled(&look));
-        self.drills += u64::from(now.is_some() && now != before);
+        if now.is_some() && now != before {
+            self.drills += 1;
+            self.note_at(look.at, "status: a drill has passed".to_owned());
+        }
         let databases = look.members().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();

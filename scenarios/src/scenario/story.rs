@@ -12,7 +12,7 @@ const NO_SECOND: &str =
 const NO_TENANT: &str = "there is no EtcdUser at this point: `create an EtcdUser` comes first";
 
 const NO_DRILLS: &str =
-    "there are no drills at this point: `schedule backups and drills every 5m` comes first";
+    "there are no drills at this point: `schedule backups and drills every 2m` comes first";
 
 const GUEST: &str =
     "the cluster is a guest of others at this point: `let the others go` comes first";

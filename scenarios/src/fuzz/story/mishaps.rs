@@ -11,7 +11,7 @@ use chaos::{
 };
 use rand::Rng;
 
-use super::{CONVERGES, Story, heal, until_healed, wait};
+use super::{CONVERGES, Story, heal, wait};
 use crate::{
     faults::{Fault, ScheduledFault},
     scenario::{
@@ -30,6 +30,10 @@ use crate::{
 
 /// Milliseconds until a follower is there again that has failed a few times: the kubelet lets it wait for up to five minutes.
 const STORED: u64 = 900_000;
+
+/// Milliseconds until deleted pods have ended. One that still ran would make a majority with a survivor, and a word that
+/// was given for the loss would be used up.
+const HAVE_ENDED: u64 = 40_000;
 
 /// How often the second accident follows the first.
 const AGAIN: f64 = 0.5;
@@ -156,15 +160,14 @@ impl Story {
         }
         let mut instructions = Vec::new();
         self.store_writes(&mut instructions);
-        instructions.extend(wait(10_000));
         let survivors = self.size() / 2 + 1..self.size();
-        instructions.extend(survivors.filter_map(|ordinal| until_healed("cut off", ordinal)));
+        instructions.extend(survivors.filter_map(|ordinal| self.until_healed("cut off", ordinal)));
         instructions.extend(wait(3_000));
         instructions.push(FILL.with([Value::Number(1)]));
         self.act(&mut instructions, NOTE_MOMENT.once());
         instructions.extend(wait(15_000));
         instructions.extend(self.lose_majority());
-        instructions.extend(self.for_a_while());
+        instructions.extend(wait(HAVE_ENDED));
         heal(&mut instructions);
         self.recover(&mut instructions);
         let recovery = Step { title: "a survivor that has fallen behind".to_owned(), instructions };
@@ -174,6 +177,9 @@ impl Story {
     fn store_writes(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.told.moment, Span::from_millis(10_000)) {
             self.act(instructions, STORE_WRITES.with([Value::Span(span)]));
+            // No moment before the first full backup can be had back.
+            let text = "Continuous".to_owned();
+            instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
         }
     }
 
@@ -182,7 +188,7 @@ impl Story {
         if self.size() < 3 || !self.random.random_bool(BEHIND) {
             return Vec::new();
         }
-        until_healed("cut off", 2).into_iter().chain(wait(3_000)).collect()
+        self.until_healed("cut off", 2).into_iter().chain(wait(3_000)).collect()
     }
 
     /// A backup that is complete, whatever went wrong meanwhile.

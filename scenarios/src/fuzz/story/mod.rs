@@ -187,12 +187,9 @@ impl Story {
     }
 
     pub(super) fn may_restore(&self) -> bool {
-        self.size() > 0 && self.has_room_to_restore()
-    }
-
-    /// A volume that is nearly full has no room for another copy, and that of the backups has to be where members are.
-    pub(super) fn has_room_to_restore(&self) -> bool {
-        !self.node_gone && !self.fills && !self.fills_up && self.volumes == Reach::Everywhere
+        let has_data = self.size() > 0 && !self.node_gone;
+        // A volume that is nearly full has no room for another copy.
+        has_data && !self.fills && !self.fills_up && self.volumes == Reach::Everywhere
     }
 
     pub(super) fn has_noted_a_moment(&self) -> bool {
@@ -265,6 +262,14 @@ impl Story {
         strikes
     }
 
+    /// A fault that a step is about, unless the user has left its kind out. Announced, for the pod may be away by another.
+    fn until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
+        let fault = self.swarm.allowed(kind)?.hitting(Target::Ordinal(ordinal));
+        let fault = fault.lasting(Span::from_millis(1_200_000)?);
+        let trigger = Trigger::In(Span::from_millis(1)?);
+        Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
+    }
+
     fn settle(&mut self, instructions: &mut Vec<Instruction>, struck: bool) {
         if struck {
             let time = self.random.random_range(3..=25);
@@ -315,14 +320,6 @@ fn heal(instructions: &mut Vec<Instruction>) {
         instructions.extend(wait(left.as_secs() * 1_000 + 2_000));
     }
     instructions.push(heal);
-}
-
-/// Announced, for the pod may be away by another fault.
-fn until_healed(words: &str, ordinal: u32) -> Option<Instruction> {
-    let fault = Fault::named(words)?.hitting(Target::Ordinal(ordinal));
-    let fault = fault.lasting(Span::from_millis(1_200_000)?);
-    let trigger = Trigger::In(Span::from_millis(1)?);
-    Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
 }
 
 fn takes_machine(fault: &Fault) -> bool {

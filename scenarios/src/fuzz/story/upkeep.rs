@@ -8,7 +8,7 @@ use std::time::Duration;
 use chaos::invariants::hands_are_off::UNDER_WAY;
 use rand::Rng;
 
-use super::{Story, heal, mishaps::expect, until_healed, wait};
+use super::{Story, heal, mishaps::expect, wait};
 use crate::scenario::{
     Expectation, Instruction, Step,
     actions::{
@@ -57,16 +57,17 @@ impl Story {
         Step { title: "restarts wait".to_owned(), instructions }
     }
 
-    /// An edit waits, since the member that is restarted last has a silent kubelet. The next step heals that.
-    pub(in crate::fuzz) fn spend_the_budget(&mut self) -> Step {
-        let mut instructions = Vec::from_iter(until_healed("stop the kubelet of", 0));
+    /// An edit waits, since a member that is never the first to be restarted has a silent kubelet; the next step heals that.
+    /// The operator tries to evict, for it goes by containers, which still are ready, and the budget by pods.
+    pub(in crate::fuzz) fn spend_the_budget(&mut self) -> Option<Step> {
+        let mut instructions = vec![self.until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait(NOT_READY));
         self.act(&mut instructions, LIMIT_MEMORY.with([Value::Number(768)]));
         // It has to say so still, and not only at first.
         instructions.extend(wait(20_000));
         let text = "DisruptionBudgetSpent".to_owned();
         instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
-        Step { title: "no eviction now".to_owned(), instructions }
+        Some(Step { title: "no eviction now".to_owned(), instructions })
     }
 
     /// Volumes grow and members get another version, while things go wrong.
@@ -97,7 +98,7 @@ impl Story {
         Step { title: "another authority".to_owned(), instructions }
     }
 
-    pub(super) fn for_a_while(&mut self) -> Option<Instruction> {
+    fn for_a_while(&mut self) -> Option<Instruction> {
         wait(self.random.random_range(3..=20) * 1_000)
     }
 }

@@ -82,7 +82,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     read(
         "expect a drill passes within <duration>",
-        "the status tells of one more backup that was restored and found whole",
+        "the status tells of one more backup that was restored and found whole; allow for the schedule, and a minute",
         |values| span(values).map(|within| Expectation::Drilled { within }),
     ),
     read(
