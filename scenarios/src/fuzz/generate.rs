@@ -140,6 +140,12 @@ fn steps(story: &mut Story, theme: &Theme, people: &mut SmallRng) -> Vec<Step> {
         steps.push(story.go_back());
     }
     steps.extend((theme.end)(story));
+    // Chance may bring what the theme brings too, and no two steps may have one title.
+    for later in 1..steps.len() {
+        if steps[..later].iter().any(|it| it.title == steps[later].title) {
+            steps[later].title.push_str(", once more");
+        }
+    }
     steps
 }
 
