@@ -5,7 +5,7 @@
 //! Always holds: a bug counts as found only where the good operator passes the same scenario with
 //! the same seed; what is not found is said.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, time::Duration};
 
 use serde_json::json;
 use simulator::determinism::wall_time;
@@ -26,6 +26,9 @@ use crate::{
 
 /// Smaller scenarios that are tried for one bug.
 const SHRINK_BUDGET: u32 = 40;
+
+/// None is begun after this long: where members fail at TLS handshakes for minutes, a single one takes a minute.
+const SHRINK_FOR: Duration = Duration::from_secs(120);
 
 /// Made-up scenarios for each bug, where nobody says how many.
 const SEEDS: u64 = 30;
@@ -175,7 +178,10 @@ fn seed(run: u64) -> u64 {
 
 fn smallest(shown: &Shown, plant: &'static Plant) -> Scenario {
     let (seed, symptom) = (shown.seed, &shown.failed.symptom);
-    let mut fails = |it: &Scenario| attempt_with(it, seed, Some(plant)).symptom == *symptom;
+    let until = wall_time() + SHRINK_FOR;
+    let mut fails = |it: &Scenario| {
+        wall_time() < until && attempt_with(it, seed, Some(plant)).symptom == *symptom
+    };
     shrink(&shown.scenario, SHRINK_BUDGET, &mut fails).scenario
 }
 
