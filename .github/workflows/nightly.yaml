@@ -11,14 +11,15 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: Swatinem/rust-cache@v2
-      - run: cargo build --profile campaign --workspace --bin scenarios
+      - run: rustup component add llvm-tools
+      - run: scenarios/campaign/build
         env: {BUILD_COMMIT: "${{ github.sha }}"}
       - run: >
-          target/campaign/scenarios fuzz --seed $(( $(date +%s) / 86400 * 20000 )) --seeds 20000
-          --for 4h --jobs 4 --keep-going --html --out found --junit report.xml
+          target/guided/scenarios fuzz --seed $(( $(date +%s) / 86400 * 20000 )) --seeds 20000
+          --for 3h --jobs 4 --keep-going --html --out found --junit report.xml
       - if: ${{ !cancelled() }}
         uses: ./.github/actions/scenarios
-        with: {program: target/campaign/scenarios, for: 1m}
+        with: {program: target/guided/scenarios, for: 1m}
       - if: always()
         uses: actions/upload-artifact@v4
         with:

@@ -1,4 +1,5 @@
-# A campaign of 20 000 seeds, spread over a cluster: each pod of this Job runs its share of them.
+# A campaign of 20 000 seeds, spread over a cluster: each pod of this Job runs its share of them. The image is that of the
+# Dockerfile beside this file.
 #
 #   kubectl apply -f scenarios/campaign/job.yaml
 #   kubectl wait job/campaign --for=condition=complete --timeout=2h
