@@ -173,7 +173,10 @@ mod tests {
 
     use super::*;
     use crate::{
-        fuzz::{fair, theme::ROUND},
+        fuzz::{
+            fair,
+            theme::{ROUND, row_of},
+        },
         scenario::{Action, Instruction, parse},
     };
 
@@ -188,9 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn nearly_every_round_of_seeds_tells_of_every_theme() {
-        let seeds = 1..=ROUND as u64 * 30;
-        let made: Vec<String> = seeds.map(|it| scenario(it, &Fault::kinds()).to_string()).collect();
+    fn nearly_every_story_tells_of_its_theme() {
+        // In the order of the rows; `|` parts two ways to tell one.
         let signs: [&str; ROUND] = [
             "back to an earlier state",
             "back to a moment",
@@ -204,16 +206,17 @@ mod tests {
             "no eviction now",
             "step \"join\"",
             "out and in again",
-            "serve clients",
+            "serve clients|have cert-manager sign",
             "another authority",
             "create an EtcdUser",
             "expect a drill passes",
             "step \"paused\"",
             "restarts wait",
         ];
-        for sign in signs {
-            let tells = |round: &&[String]| round.iter().any(|story| story.contains(sign));
-            let told = made.chunks(ROUND).filter(tells).count();
+        for (row, sign) in signs.into_iter().enumerate() {
+            let seeds = (1..=ROUND as u64 * 30).filter(|seed| row_of(*seed) == row);
+            let made = seeds.map(|seed| scenario(seed, &Fault::kinds()).to_string());
+            let told = made.filter(|story| sign.split('|').any(|it| story.contains(it))).count();
             // A machine that is gone for good leaves no room for a restore.
             assert!(told >= 25, "{sign}: {told} of 30");
         }

@@ -144,7 +144,7 @@ static THEMES: [Theme; ROUND] = [
         ..WITHOUT_TLS
     },
     // Clients are to connect in another way.
-    Theme { aside: Some(Aside::SwitchOfTls), fewest_members: 0, may_switch_tls: false, ..USUAL },
+    Theme { aside: Some(Aside::SwitchOfTls), fewest_members: 0, ..USUAL },
     // It gets another certificate authority.
     Theme {
         end: |story| vec![story.change_authority(), story.end()],
@@ -170,7 +170,7 @@ impl Theme {
 }
 
 /// Each round is shuffled anew, or a shard would get the same few in all of them.
-fn row_of(seed: u64) -> usize {
+pub(super) fn row_of(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);
     deck.shuffle(&mut Seed(dealt / count).stream("themes"));
