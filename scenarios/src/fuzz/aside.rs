@@ -60,14 +60,17 @@ fn change_with_faults<'a>(
     let [_, changes @ .., _] = steps else {
         return None;
     };
-    let heal = Instruction::Do(Action::Heal);
     let fitting = changes.iter_mut().filter_map(|step| {
-        let healed = step.instructions.iter().position(|it| *it == heal)?;
+        let healed = first_heal(step)?;
         fits(step).then_some((step, healed))
     });
     let mut fitting: Vec<_> = fitting.collect();
     let chosen = (!fitting.is_empty()).then(|| random.random_range(0..fitting.len()))?;
     Some(fitting.swap_remove(chosen))
+}
+
+fn first_heal(step: &Step) -> Option<usize> {
+    step.instructions.iter().position(|it| *it == Instruction::Do(Action::Heal))
 }
 
 /// The user changes how clients connect, some time before all is to be well.
@@ -208,8 +211,7 @@ pub(super) fn put_beside(steps: &mut [Step], random: &mut SmallRng) {
 /// Waits for the second cluster once everything is healed, and tells where that is. An operator that
 /// still works for it is not at rest, as the first may expect it.
 fn await_beside(step: &mut Step, count: u32) -> Option<usize> {
-    let heal = Instruction::Do(Action::Heal);
-    let healed = step.instructions.iter().position(|it| *it == heal)?;
+    let healed = first_heal(step)?;
     let within = Span::from_millis(CONVERGES)?;
     let expected = Instruction::Expect(Expectation::Beside { count, within });
     step.instructions.insert(healed + 1, expected);

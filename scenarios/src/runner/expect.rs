@@ -94,9 +94,8 @@ impl Run<'_> {
 
     async fn drilled(&mut self, expectation: &Expectation, within: Span) -> Result<(), Stopped> {
         self.look().await?;
-        let passed = |look: &Observation| look.resource.as_ref()?.drilled.clone();
-        let before = self.last.as_ref().and_then(passed);
-        let another = |look: &Observation| match passed(look) {
+        let before = self.last.as_ref().and_then(last_drill);
+        let another = |look: &Observation| match last_drill(look) {
             Some(now) if Some(&now) != before.as_ref() => Ok(()),
             Some(last) => Err(format!("none has passed since that of {last}, and {}", said(look))),
             None => Err(format!("none has ended yet or the last has failed, and {}", said(look))),
@@ -331,6 +330,11 @@ fn names(look: &Observation, text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(said(look))
+}
+
+/// When the last drill ended, if it has passed.
+pub(super) fn last_drill(look: &Observation) -> Option<String> {
+    look.resource.as_ref()?.drilled.clone()
 }
 
 fn said(look: &Observation) -> String {

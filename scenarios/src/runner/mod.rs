@@ -24,7 +24,7 @@ use chaos::{
     traffic::{Rates, Traffic, Watcher},
 };
 
-use self::schedule::FaultSchedule;
+use self::{expect::last_drill, schedule::FaultSchedule};
 pub use crate::run::{Event, Outcome};
 use crate::{
     report::{AFTERWARDS, Moment, StepReport, Untested, Verdict},
@@ -353,8 +353,7 @@ impl Run<'_> {
         for what in timeline::changes(self.last.as_ref(), &look) {
             self.note_at(look.at, what);
         }
-        let drilled = |look: &Observation| look.resource.as_ref()?.drilled.clone();
-        let (before, now) = (self.last.as_ref().and_then(drilled), drilled(&look));
+        let (before, now) = (self.last.as_ref().and_then(last_drill), last_drill(&look));
         if now.is_some() && now != before {
             self.drills += 1;
             self.note_at(look.at, "status: a drill has passed".to_owned());

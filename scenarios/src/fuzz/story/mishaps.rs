@@ -106,8 +106,7 @@ impl Story {
         heal(&mut instructions);
         // It has to say so still, and not only at first.
         instructions.extend(wait(20_000));
-        let text = "EarlierClusterKept".to_owned();
-        instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
+        instructions.extend(named("EarlierClusterKept"));
         Step { title: "beside its volumes".to_owned(), instructions }
     }
 
@@ -178,8 +177,7 @@ impl Story {
         if let (None, Some(span)) = (self.told.moment, Span::from_millis(10_000)) {
             self.act(instructions, STORE_WRITES.with([Value::Span(span)]));
             // No moment before the first full backup can be had back.
-            let text = "Continuous".to_owned();
-            instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
+            instructions.extend(named("Continuous"));
         }
     }
 
@@ -228,8 +226,7 @@ impl Story {
     }
 
     fn recover(&mut self, instructions: &mut Vec<Instruction>) {
-        let text = "kubectl annotate".to_owned();
-        instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
+        instructions.extend(named("kubectl annotate"));
         instructions.push(APPROVE.once());
         self.settle(instructions, false);
     }
@@ -259,4 +256,9 @@ impl Story {
 /// With the time that anything may take.
 pub(super) fn expect(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
     Span::from_millis(CONVERGES).map(make).map(Instruction::Expect)
+}
+
+/// The status comes to have this in a reason or a message.
+pub(super) fn named(text: &str) -> Option<Instruction> {
+    expect(|within| Expectation::StatusNames { text: text.to_owned(), within })
 }

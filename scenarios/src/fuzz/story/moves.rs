@@ -5,10 +5,9 @@
 
 use std::time::Duration;
 
-use chaos::Span;
 use rand::Rng;
 
-use super::{CONVERGES, Story, heal, wait};
+use super::{Story, heal, mishaps::named, wait};
 use crate::scenario::{
     Expectation, Instruction, Step,
     actions::{
@@ -56,9 +55,4 @@ impl Story {
         self.settle(instructions, true);
         instructions.push(Instruction::Expect(Expectation::WritesReadable));
     }
-}
-
-fn named(reason: &str) -> Option<Instruction> {
-    let (text, within) = (reason.to_owned(), Span::from_millis(CONVERGES)?);
-    Some(Instruction::Expect(Expectation::StatusNames { text, within }))
 }

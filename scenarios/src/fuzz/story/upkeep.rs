@@ -8,7 +8,11 @@ use std::time::Duration;
 use chaos::invariants::hands_are_off::UNDER_WAY;
 use rand::Rng;
 
-use super::{Story, heal, mishaps::expect, wait};
+use super::{
+    Story, heal,
+    mishaps::{expect, named},
+    wait,
+};
 use crate::scenario::{
     Expectation, Instruction, Step,
     actions::{
@@ -65,8 +69,7 @@ impl Story {
         self.act(&mut instructions, LIMIT_MEMORY.with([Value::Number(768)]));
         // It has to say so still, and not only at first.
         instructions.extend(wait(20_000));
-        let text = "DisruptionBudgetSpent".to_owned();
-        instructions.extend(expect(|within| Expectation::StatusNames { text, within }));
+        instructions.extend(named("DisruptionBudgetSpent"));
         Some(Step { title: "no eviction now".to_owned(), instructions })
     }
 
