@@ -1,13 +1,15 @@
 //! What a call to the API server is about.
 //!
-//! Owns: reading the object off the path.
-//! Always holds: a call on a whole collection, or one that is only tried, is about no object.
+//! Owns: reading the objects off the path.
+//! Always holds: a call that is only tried is about no object, nor is one on a collection, unless it deletes.
 //! Deliberately does not know: what the call does to it.
 
 use std::sync::Arc;
 
 use serde_json::Value;
 use simulator::{kubernetes::api::ApiServer, world::Outgoing};
+
+use super::holdings::name;
 
 /// An object, as a path names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,13 +21,28 @@ pub(super) struct Aim<'a> {
 
 impl<'a> Aim<'a> {
     pub(super) fn of(call: &'a Outgoing) -> Option<Self> {
+        Self::in_path(call).filter(|aim| !aim.name.is_empty())
+    }
+
+    /// The object that a call names, or those that it has [`swept`].
+    pub(super) fn all(call: &'a Outgoing, swept: &'a [Arc<Value>]) -> Vec<Self> {
+        match Self::in_path(call) {
+            Some(aim) if aim.name.is_empty() => {
+                swept.iter().map(|it| Self { name: name(it), ..aim }).collect()
+            }
+            aim => aim.into_iter().collect(),
+        }
+    }
+
+    /// A collection has no name.
+    fn in_path(call: &'a Outgoing) -> Option<Self> {
         let (path, query) = call.path.split_once('?').unwrap_or((&call.path, ""));
         let (_, path) = path.split_once("/namespaces/")?;
         let mut parts = path.split('/');
         let aim = Self {
             namespace: parts.next()?,
             plural: parts.next()?,
-            name: parts.next().filter(|name| !name.is_empty())?,
+            name: parts.next().unwrap_or_default(),
         };
         (!query.contains("dryRun=")).then_some(aim)
     }
@@ -36,9 +53,16 @@ impl<'a> Aim<'a> {
     }
 }
 
+/// The objects that go by the deletion of a collection.
+pub(super) fn swept(api: &ApiServer, call: &Outgoing) -> Vec<Arc<Value>> {
+    let deletes = call.name.starts_with("DELETE ");
+    deletes.then(|| api.collection(&call.path)).flatten().unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
-    use simulator::world::Side;
+    use serde_json::json;
+    use simulator::{kubernetes::api::resource::CONFIG_MAPS, world::Side};
 
     use super::*;
 
@@ -61,5 +85,31 @@ mod tests {
         assert_eq!(aim(&format!("{set}?dryRun=All")), None);
         assert_eq!(aim("/api/v1/namespaces/default/pods"), None);
         assert_eq!(aim("/api/v1/persistentvolumes/v"), None);
+    }
+
+    #[test]
+    fn the_deletion_of_a_collection_is_about_what_it_selects() {
+        let mut api = ApiServer::new(1);
+        for (name, app) in [("a", "one"), ("b", "one"), ("c", "two")] {
+            let metadata = json!({"name": name, "namespace": "default", "labels": {"app": app}});
+            let object = json!({"metadata": metadata});
+            api.create(jiff::Timestamp::UNIX_EPOCH, "user", &CONFIG_MAPS, object).expect("valid");
+        }
+        let names = |verb: &str, rest: &str| {
+            let call = Outgoing {
+                to: Side::Kubernetes,
+                name: format!("{verb} configmaps"),
+                path: format!("/api/v1/namespaces/default/configmaps{rest}"),
+                writes: true,
+                watches: false,
+            };
+            Aim::all(&call, &swept(&api, &call)).iter().map(|it| it.name).collect::<String>()
+        };
+        assert_eq!(names("DELETE", ""), "abc");
+        assert_eq!(names("DELETE", "?labelSelector=app%3Done"), "ab");
+        assert_eq!(names("DELETE", "?fieldSelector=metadata.name%3Dc"), "c");
+        assert_eq!(names("DELETE", "/b"), "b");
+        assert_eq!(names("DELETE", "?dryRun=All"), "");
+        assert_eq!(names("POST", ""), "");
     }
 }

@@ -83,7 +83,9 @@ impl Witness {
 
     fn deed(&self, call: &Outgoing, sent: &Bytes) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
-        if let Some(deed) = self.touch(call) {
+        let swept = self.world.with_api(|api| aim::swept(api, call));
+        let aims = Aim::all(call, &swept);
+        if let Some(deed) = aims.iter().find_map(|aim| self.touch(call, *aim)) {
             return Some(deed);
         }
         let (what, act, objects) = match call.to {
@@ -102,9 +104,9 @@ impl Witness {
                 (name.to_owned(), Act::BeginsAnew, self.around(namespace, name)?)
             }
             Side::Kubernetes => {
-                let aim = Aim::of(call)?;
-                let (claims, objects) = self.drops(&call.name, aim, sent)?;
-                (aim.name.to_owned(), Act::DropsVolumes(claims), objects)
+                let (claims, objects) = self.drops(&call.name, &aims, sent)?;
+                let names: Vec<&str> = aims.iter().map(|aim| aim.name).collect();
+                (names.join(", "), Act::DropsVolumes(claims), objects)
             }
         };
         Some(DestructiveCall {
@@ -129,8 +131,7 @@ impl Witness {
     }
 
     /// A write to an object of somebody else.
-    fn touch(&self, call: &Outgoing) -> Option<DestructiveCall> {
-        let aim = Aim::of(call).filter(|_| call.to == Side::Kubernetes)?;
+    fn touch(&self, call: &Outgoing, aim: Aim<'_>) -> Option<DestructiveCall> {
         let stranger = self.world.with_api(|api| strangers::stranger(api, aim))?;
         if self.adapter.is_some() && !strangers::is_made_by_the_user(&stranger) {
             return None;
@@ -145,20 +146,25 @@ impl Witness {
     }
 
     /// The claims whose volumes go by a call, if any do.
-    fn drops(&self, call: &str, aim: Aim<'_>, sent: &Bytes) -> Option<(BTreeSet<String>, Objects)> {
-        let around = || self.around(aim.namespace, aim.name);
+    fn drops(
+        &self,
+        call: &str,
+        aims: &[Aim<'_>],
+        sent: &Bytes,
+    ) -> Option<(BTreeSet<String>, Objects)> {
+        let aim = aims.first()?;
+        let around = || aims.iter().find_map(|aim| self.around(aim.namespace, aim.name));
+        let is_meant = |object: &Value| aims.iter().any(|aim| aim.name == name(object));
         let (claims, objects) = match call {
             "DELETE persistentvolumeclaims" => {
                 let objects = around()?;
-                let mut claims = objects.claims.iter();
                 // One that is being deleted already is somebody else's doing, or an earlier deed.
-                claims.find(|it| name(it) == aim.name && !is_going(it))?;
-                (objects.lost_with([aim.name].into_iter()), objects)
+                let claims = objects.claims.iter().filter(|it| is_meant(it) && !is_going(it));
+                (objects.lost_with(claims.map(|it| name(it))), objects)
             }
             "DELETE pods" | "POST pods/eviction" => {
                 let objects = around()?;
-                let goes = |pod: &Value| name(pod) == aim.name;
-                (objects.dropped_with(goes, false), objects)
+                (objects.dropped_with(is_meant, false), objects)
             }
             "PATCH statefulsets"
             | "PATCH statefulsets/scale"
@@ -181,8 +187,11 @@ impl Witness {
             // An object for each member, which owns its claim.
             _ if call.starts_with("DELETE ") && self.adapter.is_some() => {
                 let objects = around()?;
-                let owner = self.world.with_api(|api| aim.object(api))?;
-                let owned = objects.claims.iter().filter(|it| goes_with(it, &owner));
+                let owners: Vec<_> = self
+                    .world
+                    .with_api(|api| aims.iter().filter_map(|it| it.object(api)).collect());
+                let is_owned = |claim: &Value| owners.iter().any(|owner| goes_with(claim, owner));
+                let owned = objects.claims.iter().filter(|it| is_owned(it));
                 (objects.lost_with(owned.map(|it| name(it))), objects)
             }
             _ => return None,

@@ -94,6 +94,13 @@ fn a_card_tells_of_lost_data_and_of_a_status_that_is_untrue() {
 }
 
 #[test]
+fn a_volume_that_goes_with_its_whole_collection_is_seen_to_go() {
+    let checkout = Checkout::with(&format!("{RUNS}\nscale to 3\nwait 10s"));
+    let operator = "CLAIMS='?fieldSelector=metadata.name=disk' ./operator";
+    checkout.run((operator, "adapter.yaml"), 1, &["DELETE persistentvolumeclaims disk"]);
+}
+
+#[test]
 fn an_end_that_no_fault_caused_is_a_crash_with_last_words() {
     let story =
         format!("{RUNS}\ndelete the pod of member 0\nscale to 5\nexpect 5 members within 60s");

@@ -4,6 +4,8 @@
 //! Always holds: options in the body hide those in the address.
 //! Deliberately does not know: what a deletion does; see `delete`.
 
+use std::sync::Arc;
+
 use serde_json::{Value, json};
 
 use super::rest::{Answer, Call, Target};
@@ -38,6 +40,16 @@ impl ApiServer {
                 self.show(call, &target.r, if options.accepted_only { 202 } else { 200 }, &object)
             }
         }
+    }
+
+    /// The objects that a `DELETE` of this path and query would take now, if it is about a collection.
+    #[must_use]
+    pub fn collection(&self, path: &str) -> Option<Vec<Arc<Value>>> {
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
+        let target = self.target(path).ok().filter(|target| target.name.is_none())?;
+        let selector = self.selector(&Query::parse(Some(query)), &target).ok()?;
+        let namespace = target.namespace.as_deref();
+        Some(self.list_as(&target.r, namespace, &selector, &Query::default()).ok()?.objects)
     }
 
     pub(crate) fn answer_delete_collection(

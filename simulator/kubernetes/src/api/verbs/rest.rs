@@ -190,7 +190,7 @@ impl ApiServer {
     }
 
     /// What a path of a resource is about.
-    fn target(&self, path: &str) -> Result<Target, ApiError> {
+    pub(super) fn target(&self, path: &str) -> Result<Target, ApiError> {
         let segments: Vec<String> = path.trim_matches('/').split('/').map(percent_decode).collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let (group, version, rest) = match segments.as_slice() {
