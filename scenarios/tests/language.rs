@@ -145,6 +145,10 @@ fn a_story_that_cannot_be_is_refused() {
             "`schedule backups and drills every 2m` comes first",
         ),
         (
+            "create the cluster\nscale to 0\nexpect a drill passes within 5m",
+            "nothing is backed up while the cluster is at size 0",
+        ),
+        (
             "create the cluster\nallow more pods again",
             "`allow no more pods than the cluster has members` comes first",
         ),

@@ -7,7 +7,7 @@
 use chaos::fault::{Target, Trigger};
 
 use crate::scenario::{
-    Action, Expectation, Instruction, Scenario, actions::data::APPROVE, story::Story,
+    Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE, story::Story,
 };
 
 /// Checks that whatever is expected is expected of a world in which nothing is wrong any more, and
@@ -25,6 +25,40 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
         may_lose_quorum: scenario.traffic.is_none() && is_approved,
     };
     told.try_for_each(|instruction| state.tell(instruction))
+}
+
+/// Whether each expectation of words in the smaller scenario still has its cause. Which line that is cannot be told, so
+/// it is all that was done since the members were last counted, to a cluster of the same size. Without its cause, no
+/// operator says the words.
+pub(super) fn keeps_causes(larger: &Scenario, smaller: &Scenario) -> bool {
+    let known = causes(larger);
+    causes(smaller).iter().all(|cause| known.contains(cause))
+}
+
+fn causes(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
+    let (mut size, mut done, mut causes) = (scenario.cluster.size, Vec::new(), Vec::new());
+    for instruction in scenario.steps.iter().flat_map(|step| &step.instructions) {
+        match instruction {
+            Instruction::Do(action) => done.push(action),
+            Instruction::Expect(Expectation::Members { count, .. }) => {
+                (size, done) = (*count, Vec::new());
+            }
+            Instruction::Expect(it) if needs_a_cause(it) => causes.push((it, size, done.clone())),
+            Instruction::Expect(_) => {}
+        }
+    }
+    causes
+}
+
+/// It is not true of every cluster that is well.
+fn needs_a_cause(expectation: &Expectation) -> bool {
+    match expectation {
+        Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
+        Expectation::Condition { kind, holds, .. } => {
+            *holds != matches!(kind, Condition::Available | Condition::Ready)
+        }
+        _ => false,
+    }
 }
 
 struct State {

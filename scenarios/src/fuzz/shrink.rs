@@ -60,7 +60,8 @@ impl Shrinker<'_> {
             return false;
         }
         let makes_sense = parse(&candidate.to_string()).is_ok_and(|read| read == candidate);
-        if !makes_sense || fair::check(&candidate).is_err() {
+        let is_fair = fair::check(&candidate).is_ok() && fair::keeps_causes(&self.best, &candidate);
+        if !makes_sense || !is_fair {
             return false;
         }
         self.tried += 1;
@@ -304,6 +305,22 @@ mod tests {
         let expects = |it: &Scenario| fails(it) && it.to_string().contains("expect");
         let shrunk = shrink(&scenario, 1_000, &mut |it| expects(it)).scenario;
         assert!(shrunk.to_string().contains("heal everything"), "{shrunk}");
+    }
+
+    #[test]
+    fn what_the_status_is_to_tell_of_stays() {
+        let read = |before: &str, said: &str| {
+            let heading = "cluster demo: size 3, version 3.5.21\nstep \"a\"\ncreate the cluster";
+            let cause = "expect 3 members\nkill leader\nwait 20s";
+            parse(&format!("{heading}\n{before}{cause}\n{said}")).expect("a scenario")
+        };
+        for said in ["expect the status names \"down\" within 1m", "expect Degraded within 1m"] {
+            let expects =
+                |it: &Scenario| it.steps.last().and_then(|it| it.instructions.last()).cloned();
+            let long = read("kill a follower\n", said);
+            let shrunk = shrink(&long, 1_000, &mut |it| expects(it) == expects(&long));
+            assert_eq!(shrunk.scenario, read("", said));
+        }
     }
 
     #[test]

@@ -251,7 +251,9 @@ impl Story {
             }
             Expectation::BackupReadable => self.exists().map(drop)?,
             Expectation::Drilled { .. } => {
-                self.exists()?;
+                if self.exists()? == 0 {
+                    return Err("nothing is backed up while the cluster is at size 0".to_owned());
+                }
                 if !self.has_drills {
                     return Err(NO_DRILLS.to_owned());
                 }
