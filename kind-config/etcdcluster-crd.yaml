@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "23"
+    etcd.etcd.io/crd-revision: "24"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1594,6 +1594,11 @@ spec:
                 items:
                   description: Observed state of one member.
                   properties:
+                    beganAgain:
+                      description: |-
+                        Whether the member has lost its data and begun an empty cluster of its own. It is not believed until it
+                        lists the other members again.
+                      type: boolean
                     dbSize:
                       description: Size of the member's database in bytes, accurate to a tenth.
                       format: int64

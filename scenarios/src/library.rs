@@ -70,6 +70,8 @@ static BUILT_IN: &[(&str, &str)] = built_in![
     "evicted-over-the-budget",
     "first-member-begins-again",
     "first-member-forgets",
+    "first-member-is-remembered",
+    "first-member-left-behind",
     "first-member-loses-its-data",
     "five-members-start-together",
     "full-and-emptied",

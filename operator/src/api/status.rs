@@ -101,7 +101,7 @@ impl EtcdClusterStatus {
             backup: None,
             tls: None,
             guest: false,
-            members: self.members.into_iter().map(MemberStatus::without_endpoints).collect(),
+            members: self.members.into_iter().map(MemberStatus::without_later_fields).collect(),
             ..self
         }
     }
@@ -147,11 +147,15 @@ pub struct MemberStatus {
     /// URLs at which the member serves clients. Only of members that this operator does not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<String>,
+    /// Whether the member has lost its data and begun an empty cluster of its own. It is not believed until it
+    /// lists the other members again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub began_again: bool,
 }
 
 impl MemberStatus {
-    fn without_endpoints(self) -> Self {
-        Self { endpoints: Vec::new(), ..self }
+    fn without_later_fields(self) -> Self {
+        Self { endpoints: Vec::new(), began_again: false, ..self }
     }
 }
 

@@ -168,7 +168,7 @@ fn answered_before(identity: &Identity, observed: &Observed, ordinal: u32) -> bo
             .any(|member| member.healthy && identity.ordinal_of_name(&member.name) == Some(ordinal))
 }
 
-async fn report(
+pub(super) async fn report(
     dial: &dyn Dial,
     connections: &Connections,
     pod: &PodView,

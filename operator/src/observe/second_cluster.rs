@@ -4,10 +4,11 @@
 //! who have the data for leftovers.
 //! Always holds: its list lacks voters, and something else speaks against it. A lone member that is real leads, and has
 //! removed the others itself, or was recovered and says so in its name.
-//! Deliberately does not know: one that is still a member while all others are silent; nothing tells that from a cluster
-//! that was made smaller.
+//! What speaks against it passes, as it takes writes and pods are restarted, so the status remembers what was found.
+//! Deliberately does not know: one that has started once more before anybody looked, while all others are silent or behind;
+//! nothing tells that from a cluster that was made smaller.
 
-use super::{Connections, Observed, PodView};
+use super::{Connections, Observed, PodView, look::report};
 use crate::{
     backend::Dial,
     causes::chain,
@@ -24,27 +25,47 @@ pub(crate) fn may_have_first_file(pod: &PodView, report: &MemberReport) -> bool 
 }
 
 /// Asks a first member that is doubted for its list, before anybody is asked for the membership. One that is alone by it is
-/// taken out of the picture at once.
+/// taken out of the picture at once, and so is one that was, and tells none.
 pub(super) async fn ask(
     identity: &Identity,
     observed: &mut Observed,
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Option<Vec<Member>> {
+    let list = list_if_doubted(identity, observed, dial, connections).await;
+    match &list {
+        Some(Ok(list)) => observed.hear_first_member(identity, list),
+        // It must not be believed when it is asked again a moment later.
+        Some(Err(why)) if why != WANTS_LOGIN && observed.answer_of(0).is_some_and(leads) => {
+            observed.pass_over_first_member(why.clone());
+            observed.recall_first_member();
+        }
+        Some(Err(_)) | None => observed.recall_first_member(),
+    }
+    list?.ok()
+}
+
+async fn list_if_doubted(
+    identity: &Identity,
+    observed: &mut Observed,
+    dial: &dyn Dial,
+    connections: &Connections,
+) -> Option<Result<Vec<Member>, String>> {
     let pod = observed.pods.get(&0).filter(|_| observed.doubts_first_member(identity))?;
     let list = match connections.to(dial, pod).await {
         Ok(client) => client.membership().await.map_err(|failed| chain(&failed)),
         Err(why) => Err(why),
     };
-    match &list {
-        Ok(list) => observed.hear_first_member(identity, list),
-        // It must not be believed when it is asked again a moment later.
-        Err(why) if why != WANTS_LOGIN && observed.answer_of(0).is_some_and(leads) => {
-            observed.pass_over_first_member(why.clone());
-        }
-        Err(_) => {}
+    // Under writes, a member that has answered later seems ahead of its leader. So that one has the last word.
+    let speaks_against_it = !matches!(list.as_deref(), Ok([_, _, ..]));
+    if speaks_against_it
+        && observed.answer_of(0).is_some_and(leads)
+        && let Ok((again, _)) = report(dial, connections, pod).await
+        && leads(&again)
+    {
+        observed.reports.insert(0, Ok(again));
     }
-    list.ok()
+    observed.doubts_first_member(identity).then_some(list)
 }
 
 fn leads(report: &MemberReport) -> bool {
@@ -52,19 +73,23 @@ fn leads(report: &MemberReport) -> bool {
 }
 
 impl Observed {
-    /// Whether the first member leads although it has left, or although another one is ahead of it; or follows after it
-    /// has started again in its first pod.
+    /// Whether the first member leads although it has left, although another one is ahead of it, or for the first time
+    /// again; or follows after it has started again in its pod; or was found out before.
     #[must_use]
     pub fn doubts_first_member(&self, identity: &Identity) -> bool {
         let (Some(pod), Some(first)) = (self.pods.get(&0), self.answer_of(0)) else {
             return false;
         };
+        let recorded = self.recorded(first.member_id);
+        if recorded.is_some_and(|it| it.began_again) {
+            return true;
+        }
         let has_founded = || identity.has_begun_alone(first.member_id, first.cluster_id);
         if !leads(first) {
             // The real leader finds it within a second, and takes its entries for its own where their terms are the same.
-            return first.leader.is_some() && pod.refreshed && pod.restarts > 0 && has_founded();
+            return first.leader.is_some() && pod.restarts > 0 && has_founded();
         }
-        let has_left = !self.status.members.is_empty() && self.recorded(first.member_id).is_none();
+        let has_left = !self.status.members.is_empty() && recorded.is_none();
         // A leader has every entry that anybody has applied (Raft, 5.4, Leader Completeness).
         let is_ahead = |other: &MemberReport| {
             let has_later_leader = other.leader.is_some() && other.term > first.term;
@@ -74,7 +99,28 @@ impl Observed {
         };
         let others = self.pods.range(1..).filter(|(_, pod)| !pod.terminating);
         let mut others = others.filter_map(|(ordinal, _)| self.answer_of(*ordinal));
-        (has_left && may_have_first_file(pod, first) || others.any(is_ahead)) && has_founded()
+        let is_first_again = first.term <= FIRST_TERM && self.has_restarted_among_others(pod);
+        (has_left && may_have_first_file(pod, first) || is_first_again || others.any(is_ahead))
+            && has_founded()
+    }
+
+    /// Whether the first member's container was started again after another member got its volume. It has led to add
+    /// that one, so with its data it would lead in a later term.
+    fn has_restarted_among_others(&self, pod: &PodView) -> bool {
+        let is_a_members =
+            |uid: &String| self.status.members.iter().any(|it| it.volume.as_ref() == Some(uid));
+        let claims = self.claims.range(1..).map(|(_, claim)| claim);
+        let mut made = claims.filter(|it| is_a_members(&it.uid)).filter_map(|it| it.created);
+        pod.restarts > 0 && made.any(|made| pod.started > Some(made))
+    }
+
+    /// Goes by what the status has of a first member that has told no list.
+    pub fn recall_first_member(&mut self) {
+        let found = self.status.members.iter().find(|it| it.began_again);
+        self.second_cluster = found.and_then(|it| u64::from_str_radix(&it.id, 16).ok());
+        if self.second_cluster.is_some_and(|id| self.report_of(id).is_some()) {
+            self.disown_first_member();
+        }
     }
 
     /// Takes in the list of a first member that is doubted.
@@ -86,10 +132,11 @@ impl Observed {
         }
     }
 
-    /// Holds that list against the membership, which was read after it. Whoever votes was added long before: a member that
-    /// has not heard of him has other entries in that place of its log.
+    /// Holds that list against the membership, which was read after it. A voter that the status has was added before both: a
+    /// member that has not heard of him has other entries in that place of its log.
     pub fn compare_first_member(&mut self, list: &[Member]) {
-        let mut voters = self.membership.members().into_iter().flatten().filter(|it| !it.learner);
+        let members = self.membership.members().into_iter().flatten();
+        let mut voters = members.filter(|it| !it.learner && self.recorded(it.id).is_some());
         if voters.any(|voter| list.iter().all(|listed| listed.id != voter.id)) {
             self.disown_first_member();
         }

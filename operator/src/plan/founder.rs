@@ -20,7 +20,7 @@ use crate::{
 const BROUGHT_WITHIN: SignedDuration = SignedDuration::from_mins(3);
 
 /// Has the kubelet bring the file that has taken the place of the first one. That is written in the round in which the
-/// cluster is called available, however long it has run by then.
+/// cluster is called available, however long it has run by then; only a long pause in between leaves it to the kubelet.
 pub(super) fn refresh_config(
     desired: &Desired,
     observed: &Observed,

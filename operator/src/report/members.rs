@@ -103,6 +103,7 @@ fn member_status(
             None => observed.silence_of_other(member),
         }),
         endpoints: if ordinal.is_none() { member.client_urls.clone() } else { Vec::new() },
+        began_again: observed.second_cluster == Some(member.id),
     }
 }
 
@@ -146,6 +147,7 @@ pub(super) fn without_majority(
         healthy: false,
         last_seen: last_seen(Some(member), answers, now),
         message,
+        began_again: member.began_again || observed.second_cluster.is_some_and(is_it),
         ..member.clone()
     }
 }

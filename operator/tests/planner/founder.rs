@@ -102,7 +102,7 @@ fn one_that_follows_with_a_log_of_its_own_is_told_by_a_voter_that_it_lacks() {
         founded("want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 leader\n demo-2 voter");
     assert!(!observed.doubts_first_member(&desired.identity));
     let pod = observed.pods.get_mut(&0).expect("there");
-    (pod.refreshed, pod.restarts) = (true, 1);
+    pod.restarts = 1;
     assert!(observed.doubts_first_member(&desired.identity));
     let mut list = observed.membership.members().expect("known").to_vec();
     observed.compare_first_member(&list);
@@ -110,6 +110,45 @@ fn one_that_follows_with_a_log_of_its_own_is_told_by_a_voter_that_it_lacks() {
     list.remove(1);
     observed.compare_first_member(&list);
     assert_eq!(observed.second_cluster, Some(list[0].id));
+}
+
+/// Two voters, of which the first leads and the other is silent.
+fn beside_a_silent_one() -> (Desired, Observed) {
+    let (desired, mut observed) =
+        founded("want 2 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter down");
+    let claim = observed.claims.get_mut(&1).expect("there");
+    claim.created = Some(NOW - SignedDuration::from_secs(30));
+    observed.status.members[1].volume = Some(claim.uid.clone());
+    (desired, observed)
+}
+
+#[test]
+fn one_that_leads_for_the_first_time_after_another_has_joined_has_begun_again() {
+    let doubts = |restarts, ago, term| {
+        let (desired, mut observed) = beside_a_silent_one();
+        let pod = observed.pods.get_mut(&0).expect("there");
+        (pod.restarts, pod.started) = (restarts, Some(NOW - SignedDuration::from_secs(ago)));
+        observed.reports.values_mut().flatten().for_each(|it| it.term = term);
+        observed.doubts_first_member(&desired.identity)
+    };
+    assert!(doubts(1, 10, 2));
+    assert!(!doubts(1, 10, 3), "it has gone on with its data");
+    assert!(!doubts(1, 40, 2), "its first start has failed");
+    assert!(!doubts(0, 10, 2), "the clock of its node is ahead");
+}
+
+#[test]
+fn what_was_found_counts_until_it_lists_the_others_again() {
+    let (desired, mut observed) = beside_a_silent_one();
+    let list = observed.membership.members().expect("known").to_vec();
+    observed.status.members[0].began_again = true;
+    assert!(observed.doubts_first_member(&desired.identity));
+    let mut silent = observed.clone();
+    silent.recall_first_member();
+    assert_eq!((silent.second_cluster, silent.answer_of(0)), (Some(list[0].id), None));
+    observed.hear_first_member(&desired.identity, &list);
+    observed.compare_first_member(&list);
+    assert_eq!(observed.second_cluster, None, "its volume was brought back");
 }
 
 #[test]

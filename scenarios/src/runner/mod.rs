@@ -12,6 +12,7 @@ mod faults;
 mod remarks;
 mod said;
 mod schedule;
+mod second_cluster;
 mod timeline;
 mod untested;
 
@@ -84,6 +85,7 @@ pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event))
         settled_history: Vec::new(),
         summary: Summary::default(),
         last: None,
+        second_clusters: second_cluster::SecondClusters::default(),
         deleted: None,
         destroyed: None,
         resized: None,
@@ -155,6 +157,7 @@ struct Run<'a> {
     settled_history: Vec<Violation>,
     summary: Summary,
     last: Option<Observation>,
+    second_clusters: second_cluster::SecondClusters,
     /// When the user deleted the cluster last.
     deleted: Option<Duration>,
     /// When a fault destroyed data last.
@@ -350,7 +353,8 @@ impl Run<'_> {
         look.destroyed = self.destroyed;
         look.resized = self.resized;
         look.went_back = self.went_back;
-        for what in timeline::changes(self.last.as_ref(), &look) {
+        let begun_again = self.second_clusters.take_out(&mut look);
+        for what in timeline::changes(self.last.as_ref(), &look).into_iter().chain(begun_again) {
             self.note_at(look.at, what);
         }
         let (before, now) = (self.last.as_ref().and_then(last_drill), last_drill(&look));

@@ -1,0 +1,83 @@
+//! A member that has lost its data and begun an empty cluster under the same IDs.
+//!
+//! Owns: telling it from a cluster that was made smaller, by what members say alone.
+//! Always holds: its list is taken out of a look, so that no judge and no timeline takes it for the membership.
+//! Deliberately does not know: what an operator should do about it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chaos::Observation;
+
+/// What earlier looks at one cluster have shown.
+#[derive(Default)]
+pub(super) struct SecondClusters {
+    /// UID of its resource.
+    of: Option<String>,
+    /// By the UID of a pod: what its member had applied when it listed others, if that was its last list. A recovery may
+    /// go back in the log too, but in a new pod.
+    among_others: BTreeMap<String, u64>,
+    /// IDs of those that have begun again, and have listed nobody else since.
+    found: BTreeSet<u64>,
+}
+
+impl SecondClusters {
+    /// Takes the lists of such members out of the look, and tells of those that are new.
+    pub(super) fn take_out(&mut self, look: &mut Observation) -> Vec<String> {
+        let of = look.resource.as_ref().map(|it| &it.uid);
+        if self.of.as_ref() != of {
+            *self = Self { of: of.cloned(), ..Self::default() };
+        }
+        self.among_others.retain(|uid, _| look.pods.iter().any(|pod| pod.uid == *uid));
+        let mut told = Vec::new();
+        for pod in &mut look.pods {
+            let Some(member) = &mut pod.member else { continue };
+            let Some(list) = &member.list else { continue };
+            if list.members.len() > 1 {
+                self.among_others.insert(pod.uid.clone(), member.applied);
+                self.found.remove(&member.id);
+            } else if member.leader == member.id {
+                let before = self.among_others.remove(&pod.uid);
+                if before > Some(member.applied) && self.found.insert(member.id) {
+                    told.push(format!("etcd: {} has begun an empty cluster of its own", pod.name));
+                }
+            }
+            if self.found.contains(&member.id) {
+                member.list = None;
+            }
+        }
+        told
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chaos::observation::{List, Listed, Member, Pod};
+
+    use super::*;
+
+    /// Whether the list is believed in each of these looks: the pod, what is applied, and how many are listed.
+    fn believed<const N: usize>(looks: [(&str, u64, u64); N]) -> [bool; N] {
+        let mut second = SecondClusters::default();
+        looks.map(|(uid, applied, listed)| {
+            let members = (1..=listed).map(|id| Listed { id, ..Listed::default() }).collect();
+            let list = Some(List { linearizable: true, members });
+            let member = Some(Member { id: 1, leader: 1, applied, list, ..Member::default() });
+            let pods = vec![Pod { uid: uid.to_owned(), member, ..Pod::default() }];
+            let mut look = Observation { pods, ..Observation::default() };
+            second.take_out(&mut look);
+            look.newest_list().is_some()
+        })
+    }
+
+    #[test]
+    fn one_that_went_back_to_being_alone_is_not_believed_until_it_lists_others() {
+        let looks = [("a", 9, 2), ("a", 4, 1), ("a", 20, 1), ("b", 30, 1), ("b", 31, 2)];
+        assert_eq!(believed(looks), [true, false, false, false, true]);
+    }
+
+    #[test]
+    fn one_that_was_left_alone_or_recovered_is_believed() {
+        assert_eq!(believed([("a", 9, 2), ("a", 10, 1), ("a", 4, 1)]), [true; 3]);
+        assert_eq!(believed([("a", 9, 3), ("b", 8, 1)]), [true; 2]);
+    }
+}
