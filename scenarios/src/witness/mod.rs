@@ -75,6 +75,9 @@ impl Witness {
     }
 
     fn see(&self, call: &Outgoing, sent: &Bytes) {
+        if call.name.starts_with("DELETE ") && is_only_tried(sent) {
+            return;
+        }
         let Some(deed) = self.deed(call, sent).or_else(|| self.disturbance(call)) else {
             return;
         };
@@ -220,6 +223,11 @@ fn replicas(sent: &Value) -> Option<u64> {
     writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
 }
 
+/// Clients send the options of a deletion in its body.
+fn is_only_tried(sent: &Bytes) -> bool {
+    serde_json::from_slice::<Value>(sent).is_ok_and(|options| options["dryRun"][0] == "All")
+}
+
 /// Whether somebody's configuration tells it to leave all other members behind.
 fn begins_anew(call: &Outgoing, sent: &Bytes) -> bool {
     const FORMS: [&str; 6] = [
@@ -325,6 +333,13 @@ mod tests {
         assert_eq!(replicas(&serde_json::json!({"spec": {"replicas": 3}})), Some(3));
         assert_eq!(replicas(&[set("test", 5), set("replace", 3)].into()), Some(3));
         assert_eq!(replicas(&[set("test", 5)].into()), None);
+    }
+
+    #[test]
+    fn a_dry_run_is_read_off_the_options() {
+        assert!(is_only_tried(&Bytes::from_static(br#"{"dryRun": ["All"]}"#)));
+        assert!(!is_only_tried(&Bytes::from_static(br#"{"dryRun": []}"#)));
+        assert!(!is_only_tried(&Bytes::new()));
     }
 
     #[test]

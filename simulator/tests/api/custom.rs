@@ -183,6 +183,14 @@ fn the_columns_of_the_definition_are_shown() {
     assert_eq!(table["rows"][0]["cells"], json!(["a", 3, null, "0s"]));
 }
 
+/// As Kubernetes 1.34.4 answers.
+#[test]
+fn nothing_is_deleted_in_all_namespaces_at_once() {
+    let mut api = with_things();
+    assert_eq!(api.ask("DELETE", "/apis/lab.io/v1/things", &Value::Null).code, 404);
+    assert_eq!(api.ask("DELETE", "/api/v1/persistentvolumeclaims", &Value::Null).code, 405);
+}
+
 #[test]
 fn deleting_a_definition_deletes_its_objects_and_waits_for_the_last() {
     let mut api = with_things();

@@ -37,7 +37,7 @@ pub(crate) struct Kind {
     pub unmodelled: &'static [&'static str],
     /// Whether an update makes an object that is not there.
     pub created_by_update: bool,
-    /// Whether those of all namespaces can be deleted in one call.
+    /// Whether all of them can be deleted in one call, where they have no namespace.
     pub deleted_together: bool,
     /// Names of objects that nobody may delete.
     pub indispensable: &'static [&'static str],

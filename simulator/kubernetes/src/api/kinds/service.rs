@@ -31,7 +31,6 @@ pub static SERVICES: Resource = Resource::built_in(&Kind {
     status: true,
     returns_deleted: true,
     created_by_update: true,
-    deleted_together: false,
     unmodelled: &["proxy"],
     folder: "services/specs",
     check_name: names::label_1035,

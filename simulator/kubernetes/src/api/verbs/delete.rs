@@ -12,6 +12,7 @@ use super::rest::{Answer, Call, Target};
 use crate::{
     api::{
         ApiError, ApiServer, Cause, Resource,
+        resource::is_built_in,
         storage::{
             delete::{DeleteOptions, Deleted, Propagation},
             write::Writer,
@@ -57,8 +58,14 @@ impl ApiServer {
         call: &Call,
         target: &Target,
     ) -> Result<Answer, ApiError> {
-        if !target.r.rules.deleted_together && target.namespace.is_none() {
-            return Err(ApiError::method_not_allowed());
+        // All namespaces at once can only be listed and watched.
+        if target.namespace.is_none() && (target.r.namespaced || !target.r.rules.deleted_together) {
+            let is_known = is_built_in(&target.r);
+            return Err(if is_known {
+                ApiError::method_not_allowed()
+            } else {
+                ApiError::page_not_found()
+            });
         }
         let options = delete_options(call)?;
         let manager = call.manager();
