@@ -169,18 +169,18 @@ pub struct Run {
     #[arg(long)]
     pub json: bool,
     /// Write a JUnit report as well.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = report_path)]
     pub junit: Option<PathBuf>,
     /// Write the trace as well: every request and state change. With several runs, that of the first
     /// that fails, or else the last one's.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = report_path)]
     pub trace: Option<PathBuf>,
     /// Write a page with a picture of the run as well. With several runs, a page that lists them, and
     /// one for each that fails.
-    #[arg(long, value_name = "FILE|FOLDER")]
+    #[arg(long, value_name = "FILE|FOLDER", value_parser = report_path)]
     pub html: Option<PathBuf>,
     /// Write a table of what came of each scenario, as a page of Markdown; with --as-of.
-    #[arg(long, value_name = "FILE", requires = "as_of")]
+    #[arg(long, value_name = "FILE", requires = "as_of", value_parser = report_path)]
     pub page: Option<PathBuf>,
     /// What names the state of the code on that page, such as a commit and a date.
     #[arg(long, value_name = "TEXT")]
@@ -203,7 +203,7 @@ pub struct Replay {
     #[arg(long)]
     pub json: bool,
     /// Write a page with a picture of the run as well.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = report_path)]
     pub html: Option<PathBuf>,
 }
 
@@ -216,6 +216,15 @@ pub struct CheckDeterminism {
     /// How many seeds, from 1 on.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: u64,
+}
+
+/// Where the name of a report is forgotten, the first scenario would be taken for it, and written over.
+fn report_path(text: &str) -> Result<PathBuf, &'static str> {
+    let path = PathBuf::from(text);
+    if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("scenario")) {
+        return Err("that is a scenario, and would be written over: name the report first");
+    }
+    Ok(path)
 }
 
 #[cfg(test)]

@@ -162,15 +162,23 @@ impl Report {
     }
 }
 
-/// The rule that was broken, what else was, and what the cluster said.
+/// The rule that was broken, what else was, and what the cluster said. Each rule is told once.
 #[must_use]
 pub fn explanation(violations: &[Violation], said: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for (index, violation) in violations.iter().enumerate() {
+        let is_alike = |other: &&Violation| other.invariant == violation.invariant;
+        if violations[..index].iter().any(|it| is_alike(&it)) {
+            continue;
+        }
         if index > 0 {
             lines.push(format!("also: {violation}"));
         }
-        lines.push(format!("rule: {}", violation.rule()));
+        let again = match violations.iter().filter(is_alike).count() {
+            1 => String::new(),
+            times => format!(", {times} times in all"),
+        };
+        lines.push(format!("rule: {}{again}", violation.rule()));
     }
     lines.extend(said.iter().cloned());
     lines
@@ -252,6 +260,21 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_rule_that_is_broken_over_and_over_is_told_once() {
+        let broken = |(invariant, evidence): (&'static str, &str)| Violation {
+            invariant,
+            at: Duration::ZERO,
+            evidence: evidence.to_owned(),
+        };
+        let all =
+            [("a", "first"), ("b", "second"), ("a", "third"), ("b", "fourth"), ("a", "fifth")];
+        let lines = explanation(&all.map(broken), &[]);
+        let [a, also, b] = &lines[..] else { panic!("{lines:?}") };
+        assert!(a.ends_with("3 times in all") && b.ends_with("2 times in all"), "{lines:?}");
+        assert_eq!(also, "also: second");
+    }
 
     #[test]
     fn every_verdict_has_its_own_exit_code() {

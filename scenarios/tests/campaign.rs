@@ -115,3 +115,54 @@ fn what_was_found_is_tried_first_and_does_not_count_where_it_is_known() {
     assert!(told.contains("fuzz-5.scenario: fails as is known: issue 7"), "{told}");
     assert!(told.contains("seed 9: "), "and the campaign goes on: {told}");
 }
+
+const WAITS: &str = "cluster demo: size 1, version 3.5.21\nstep \"a\"\n  wait 1s\n";
+
+/// What a command says and its exit code, in a folder that has `a.scenario`.
+fn beside_a_story(folder: &Path, line: &str) -> (String, Option<i32>) {
+    fs::write(folder.join("a.scenario"), WAITS).expect("written");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
+    command.args(line.split(' ')).env_remove("GITHUB_STEP_SUMMARY").current_dir(folder);
+    let output = command.output().expect("the program runs");
+    (String::from_utf8_lossy(&output.stderr).into_owned(), output.status.code())
+}
+
+#[test]
+fn no_file_among_the_finds_is_passed_over_by_ci() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let found = folder.path().join("report/found");
+    fs::create_dir_all(&found).expect("made");
+    let fails = format!("{WAITS}  create the cluster\n  expect 1 member within 100ms\n");
+    fs::write(found.join("renamed (1).scenario"), fails).expect("written");
+    beside_a_story(folder.path(), "ci a.scenario --for 1ms");
+    let summary = read(folder.path(), "report/summary.md");
+    assert!(
+        summary.starts_with("### 1 of 2 scenarios") && summary.contains("renamed"),
+        "{summary}"
+    );
+    fs::write(found.join("fuzz-3.scenario"), "<<<<<<< HEAD\n").expect("written");
+    let (told, code) = beside_a_story(folder.path(), "ci a.scenario --for 1ms");
+    assert!(code == Some(64) && told.contains("fuzz-3.scenario"), "{told}");
+}
+
+#[test]
+fn reports_say_so_where_nothing_was_run() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (told, code) = beside_a_story(folder.path(), "ci a.scenario --shard 2/2 --for 1ms");
+    assert!(code == Some(2) && told.contains("share 2/2 has none"), "{told}");
+    assert!(!read(folder.path(), "report/scenarios.xml").contains("<testcase"));
+    for file in ["report/summary.md", "report/stories.xml"] {
+        assert!(read(folder.path(), file).contains("nothing was tested"), "{file}");
+    }
+}
+
+#[test]
+fn a_scenario_is_not_taken_for_the_name_of_a_report() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for option in ["--html", "--junit", "--trace"] {
+        let line = format!("run {option} a.scenario walk-1-3-5-3-1");
+        let (told, code) = beside_a_story(folder.path(), &line);
+        assert!(code == Some(64) && told.contains("would be written over"), "{told}");
+        assert_eq!(read(folder.path(), "a.scenario"), WAITS);
+    }
+}

@@ -66,7 +66,7 @@ pub struct Card {
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
     /// Write a page that compares the cards, and beside it a folder with the page of each run.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = super::report_path)]
     pub html: Option<PathBuf>,
     /// Print one JSON document, with every run, instead of text.
     #[arg(long)]

@@ -56,7 +56,7 @@ pub struct Fuzz {
     #[arg(long)]
     pub json: bool,
     /// Write a JUnit report as well.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = super::report_path)]
     pub junit: Option<PathBuf>,
     /// Seconds on the wall after which a run is held to hang.
     #[arg(long, default_value_t = 300, value_name = "SECONDS")]
@@ -191,7 +191,7 @@ pub struct Planted {
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
     /// Write the score card, as a page of Markdown.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = super::report_path)]
     pub card: Option<PathBuf>,
     /// Print one JSON document instead of text.
     #[arg(long)]

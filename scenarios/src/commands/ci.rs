@@ -11,7 +11,7 @@ use super::{CommandFailed, fuzz, run, save};
 use crate::{
     cli::{Ci, Cli, Command, Fuzz, Run},
     report::Verdict,
-    show::summary,
+    show::{campaign::NOTHING_TESTED, summary},
 };
 
 /// Where the usual forge shows a summary, if it runs this.
@@ -24,7 +24,10 @@ pub(super) fn ci(options: &Ci) -> Result<Verdict, CommandFailed> {
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
     println!("\nnew stories, for {}:", options.lasting);
     let campaign = fuzz::campaign(&stories)?;
-    let page = summary::page(&reports, &campaign.found, campaign.runs);
+    let mut page = summary::page(&reports, &campaign.found, campaign.runs);
+    if campaign.runs == 0 {
+        page.extend([NOTHING_TESTED, "\n"]);
+    }
     let path = options.out.join("summary.md");
     save(&path, &page).map_err(|error| {
         CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
@@ -51,9 +54,11 @@ fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
     run.extend(["--html".to_owned(), file("scenarios.html")]);
     run.extend([format!("--jobs={}", options.jobs), format!("--timeout={}", options.timeout)]);
     match &options.scenarios[..] {
-        [] => run.push("--all".to_owned()),
+        [] => run.push("*".to_owned()),
         named => run.extend(named.iter().cloned()),
     }
+    let others = fuzz::left_out(&options.out.join("found"));
+    run.extend(others.iter().map(|path| path.to_string_lossy().into_owned()));
     let mut fuzz = vec!["fuzz".to_owned(), "--keep-going".to_owned(), "--html".to_owned()];
     let (seed, jobs) = (options.seed.to_string(), options.jobs.to_string());
     let more = [

@@ -51,6 +51,15 @@ impl<'a> Outputs<'a> {
         Ok(Self { options, pages, has_trace_of_a_failure: false })
     }
 
+    /// Writes that there was no run, in place of what earlier ones have left.
+    pub(super) fn none(&self) -> Result<(), CommandFailed> {
+        if let Some(path) = &self.options.junit {
+            write("junit", path, &junit::report(&[]))?;
+        }
+        let index = self.pages.as_ref().map(|it| &it.index).or(self.options.html.as_ref());
+        index.map_or(Ok(()), |path| write("html", path, &index::page(&[])))
+    }
+
     /// Writes what there is after another run, the last of these.
     pub(super) fn add(
         &mut self,

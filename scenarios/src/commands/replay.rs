@@ -114,6 +114,8 @@ fn in_text(text: &str) -> Option<Recorded> {
         if let Some(verdict) = line.split_whitespace().next() {
             let is_verdict = |it: &Verdict| it.to_string().to_uppercase() == verdict;
             let failed = Verdict::FAILED.iter().any(is_verdict);
+            // A summary names nothing in bold but failures.
+            let failed = failed || verdict.starts_with("**");
             passed = (passed || is_verdict(&Verdict::Pass)) && !failed;
         }
         // In a JUnit report it is the last line of a failure.
@@ -122,14 +124,18 @@ fn in_text(text: &str) -> Option<Recorded> {
         passed &= !ends_a_failure;
         let line = line.trim_start_matches("reproduce:");
         let line = line.trim_start_matches(text::is_blank);
-        if is_a_run(line) {
+        let line = match line.strip_prefix("cargo run ").and_then(|it| it.split_once("-- ")) {
+            Some((_, words)) => format!("scenarios {words}"),
+            None => line.to_owned(),
+        };
+        if is_a_run(&line) {
             last = Some(line);
             if !passed {
                 break;
             }
         }
     }
-    Some(Recorded { line: unescape(last?), trace_hash: None })
+    Some(Recorded { line: unescape(&last?), trace_hash: None })
 }
 
 /// What XML writes for the characters that it needs for itself.
@@ -192,6 +198,10 @@ mod tests {
         let of_ci = log.replace("\n", "\n2026-12-23T20:00:00.1234567Z ");
         assert_eq!(found(&of_ci).as_deref(), Some("scenarios run b"));
         assert_eq!(found(&log.replace("LIVENESS", "PASS")).as_deref(), Some("scenarios run c"));
+        let summary = "**a**: safety\n```\nscenarios run a\n```\n**b**: safety\nscenarios run b\n";
+        assert_eq!(found(summary).as_deref(), Some("scenarios run a"));
+        let by_cargo = found("cargo run --bin scenarios -- run a");
+        assert_eq!(by_cargo.as_deref(), Some("scenarios run a"));
         let search = serde_json::json!({"failures": [{"reproduce": "scenarios run d"}]});
         let found = in_report(&search.to_string()).map(|found| found.line);
         assert_eq!(found.as_deref(), Some("scenarios run d"));

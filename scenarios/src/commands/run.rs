@@ -56,6 +56,10 @@ pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
     let not_offered = any_operator::keep_offered(adapter.as_deref(), &mut entries)?;
     let runs = share(options, plan(options, &entries)?);
     let mut outputs = Outputs::begin(options, runs.len() > 1)?;
+    if runs.is_empty() {
+        eprintln!("share {}/{} has none of the runs", options.shard.index + 1, options.shard.of);
+        outputs.none()?;
+    }
     let ground = any_operator::enter(options, adapter.as_ref())?;
     not_offered.iter().for_each(|line| eprintln!("{line}"));
     let mut show: Box<dyn Show> = if options.json {

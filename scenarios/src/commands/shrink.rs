@@ -58,7 +58,10 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
     let smallest = smallest.map_err(|why| {
         CommandFailed::Cannot(format!("error: failed to start another process: {why}"))
     })?;
-    eprintln!("the smallest of {} that were tried", smallest.tried);
+    match smallest.tried {
+        0 => eprintln!("nothing was tried: without any one line, a right operator might fail too"),
+        tried => eprintln!("the smallest of {tried} that were tried"),
+    }
     match &options.out {
         None => print!("{}", smallest.scenario),
         Some(path) => save(path, &smallest.scenario.to_string()).map_err(|error| {

@@ -16,6 +16,10 @@ use crate::{
     stop_signal::StopSignal,
 };
 
+/// What is said of a campaign that had too little time.
+pub(crate) const NOTHING_TESTED: &str =
+    "no run came to its end in that time: nothing was tested; give a longer --for";
+
 /// A campaign that is over.
 pub struct Campaign<'a> {
     pub tally: &'a Tally,
@@ -72,7 +76,7 @@ pub fn text(campaign: &Campaign<'_>) -> String {
     }
     found.iter().for_each(|found| text.push_str(&failure(found)));
     if tally.runs == 0 && options.lasting.is_some() {
-        line(&mut text, format_args!("no run came to its end in that time: nothing was tested"));
+        line(&mut text, format_args!("{NOTHING_TESTED}"));
     }
     let (reached, all) = (tally.to_reach() - missing.len(), tally.to_reach());
     let listed = if options.situations { "" } else { " (--situations lists them)" };
@@ -148,6 +152,8 @@ pub fn junit(campaign: &Campaign<'_>) -> String {
     let missing = campaign.missing();
     let unreached = (options.until_reached.is_some() && !missing.is_empty())
         .then(|| format!("not reached:\n{}", missing.join("\n")));
+    let is_too_short = campaign.tally.runs == 0 && campaign.verdict != Verdict::Pass;
+    let unreached = unreached.or_else(|| is_too_short.then(|| NOTHING_TESTED.to_owned()));
     let took = wall.as_secs_f64();
     junit::case(&mut cases, "fuzz", "the campaign", took, unreached.as_deref());
     for found in *found {

@@ -22,6 +22,7 @@ use crate::{
     stop_signal,
 };
 
+pub(super) use remembered::left_out;
 pub(super) use worker::arguments;
 
 pub(super) fn fuzz(options: &Fuzz) -> Result<Verdict, CommandFailed> {

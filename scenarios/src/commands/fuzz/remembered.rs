@@ -1,12 +1,12 @@
 //! What earlier campaigns have found, which is tried first.
 //!
 //! Owns: reading the files that lie in the folder of a campaign, and what it means that one passes.
-//! Always holds: only files that a campaign has named are run; none is changed or deleted.
+//! Always holds: only files that a campaign has named are run here; none is changed or deleted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use crate::{
@@ -27,17 +27,30 @@ pub(super) enum Now {
     Fails(Attempt),
 }
 
+/// The scenarios in the folder that no campaign runs: somebody has renamed them, or they cannot be read.
+pub(in crate::commands) fn left_out(folder: &Path) -> BTreeSet<PathBuf> {
+    scenarios_in(folder).filter(|path| seed_of(path).is_none() || read(path).is_none()).collect()
+}
+
+fn scenarios_in(folder: &Path) -> impl Iterator<Item = PathBuf> {
+    let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
+    files.filter(|path| path.extension().is_some_and(|it| it == "scenario"))
+}
+
+fn seed_of(path: &Path) -> Option<u64> {
+    let seed = path.file_stem()?.to_str()?.strip_prefix("fuzz-")?.parse().ok()?;
+    (found::file(path.parent()?, seed) == path).then_some(seed)
+}
+
+fn read(path: &Path) -> Option<Scenario> {
+    parse(&text::read(path).ok()?).ok()
+}
+
 impl Remembered {
     /// Reads them; a file that says nothing any more that can be read is left out with a word.
     pub(super) fn in_folder(folder: &Path) -> Self {
-        let files = fs::read_dir(folder).into_iter().flatten().flatten();
-        let seeds = files.filter_map(|file| {
-            let name = file.file_name().into_string().ok()?;
-            name.strip_prefix("fuzz-")?.strip_suffix(".scenario")?.parse::<u64>().ok()
-        });
-        let read = seeds.filter_map(|seed| {
-            let path = found::file(folder, seed);
-            let scenario = text::read(&path).ok().and_then(|text| parse(&text).ok());
+        let read = scenarios_in(folder).filter_map(|path| {
+            let (seed, scenario) = (seed_of(&path)?, read(&path));
             if scenario.is_none() {
                 eprintln!("left out, since it cannot be read: {}", path.display());
             }
