@@ -51,7 +51,7 @@ pub struct MemberReport {
     pub cluster_id: u64,
     /// The leader it knows, if any.
     pub leader: Option<u64>,
-    /// Raft term.
+    /// Raft term of the last entry that it has applied.
     pub term: u64,
     /// Last index in its log.
     pub raft_index: u64,
@@ -235,6 +235,11 @@ impl MemberClient {
     /// See [`CallFailed`]. An error means that the membership is unknown, never that it is empty.
     pub async fn membership(&self) -> Result<Vec<Member>, CallFailed> {
         self.confirm_majority().await?;
+        self.own_list().await
+    }
+
+    /// The members that this one knows of, which may be those of long ago.
+    pub(crate) async fn own_list(&self) -> Result<Vec<Member>, CallFailed> {
         let mut client = self.client.clone();
         let list = within(LOCAL_DEADLINE, client.member_list()).await?;
         Ok(list

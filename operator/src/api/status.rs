@@ -89,6 +89,14 @@ pub struct EtcdClusterStatus {
 }
 
 impl EtcdClusterStatus {
+    /// The same for a CRD without `beganAgain`; None where nobody has.
+    pub(crate) fn without_began_again(&self) -> Option<Self> {
+        self.members.iter().find(|it| it.began_again)?;
+        let members =
+            self.members.iter().map(|it| MemberStatus { began_again: false, ..it.clone() });
+        Some(Self { members: members.collect(), ..self.clone() })
+    }
+
     /// The same for a CRD of the first release, which knows fewer fields.
     #[must_use]
     pub fn as_of_first_release(self) -> Self {

@@ -99,13 +99,16 @@ pub(super) async fn put_status_over(
         Err(kube::Error::Api(answer))
             if answer.message.contains(UNKNOWN_FIELD) && !context.old_crd.is_known() =>
         {
-            if context.old_crd.notice() {
-                warn!(
-                    "the CRD is older than this operator, which cannot tell all that it knows: install the \
-                     new one with `operator crd | kubectl apply --server-side --force-conflicts -f -`"
-                );
-            }
-            let status = as_known(context, status.clone());
+            // Only an accident brings the latest field, and all clusters would lose what their CRD does have.
+            let status = status.without_began_again().unwrap_or_else(|| {
+                if context.old_crd.notice() {
+                    warn!(
+                        "the CRD is older than this operator, which cannot tell all that it knows: install the \
+                         new one with `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+                    );
+                }
+                as_known(context, status.clone())
+            });
             Box::pin(put_status_over(context, cluster, &status, version)).await
         }
         Err(error) => Err(error),

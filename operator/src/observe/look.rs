@@ -73,6 +73,9 @@ pub async fn observe(
     let begun = observed.status.cluster_id.is_some();
     if begun && !observed.membership.is_confirmed() {
         let metrics = metrics(&observed, dial, [APPLIED, REVISION]).await;
+        // How far a second cluster has got says nothing of this one.
+        let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
+        let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
         for (ordinal, [applied, revision]) in metrics {
             if observed.answer_of(ordinal).is_none() {
                 observed.unserved.extend(applied.map(|it| (ordinal, it)));

@@ -5,14 +5,14 @@
 //! Always holds: its list lacks voters, and something else speaks against it. A lone member that is real leads, and has
 //! removed the others itself, or was recovered and says so in its name.
 //! What speaks against it passes, as it takes writes and pods are restarted, so the status remembers what was found.
-//! Deliberately does not know: one that has started once more before anybody looked, while all others are silent or behind;
-//! nothing tells that from a cluster that was made smaller.
+//! Deliberately does not know: one that is past its first term, or whose kubelet has not told of its restart, before anybody
+//! has looked, while all others are silent; nothing tells that from a cluster that was made smaller.
 
 use super::{Connections, Observed, PodView, look::report};
 use crate::{
     backend::Dial,
     causes::chain,
-    etcd::{Member, MemberReport, WANTS_LOGIN},
+    etcd::{CallFailed, Member, MemberClient, MemberReport, WANTS_LOGIN},
     identity::Identity,
 };
 
@@ -52,20 +52,33 @@ async fn list_if_doubted(
     connections: &Connections,
 ) -> Option<Result<Vec<Member>, String>> {
     let pod = observed.pods.get(&0).filter(|_| observed.doubts_first_member(identity))?;
+    let follows = observed.answer_of(0).is_some_and(|it| it.leader.is_some() && !leads(it));
     let list = match connections.to(dial, pod).await {
-        Ok(client) => client.membership().await.map_err(|failed| chain(&failed)),
+        Ok(client) => list_of(&client, follows).await.map_err(|failed| chain(&failed)),
         Err(why) => Err(why),
     };
     // Under writes, a member that has answered later seems ahead of its leader. So that one has the last word.
     let speaks_against_it = !matches!(list.as_deref(), Ok([_, _, ..]));
-    if speaks_against_it
-        && observed.answer_of(0).is_some_and(leads)
-        && let Ok((again, _)) = report(dial, connections, pod).await
-        && leads(&again)
-    {
-        observed.reports.insert(0, Ok(again));
+    if speaks_against_it && observed.answer_of(0).is_some_and(leads) {
+        match report(dial, connections, pod).await {
+            Ok((again, _)) if leads(&again) => observed.reports.insert(0, Ok(again)),
+            Ok(_) => return Some(Err("it has just ceased to lead".to_owned())),
+            Err(why) => return Some(Err(why)),
+        };
     }
     observed.doubts_first_member(identity).then_some(list)
+}
+
+/// From 3.6 on, a member does not hear the answer to a linearizable read from a leader that it does not list (`IsResponseMsg`
+/// in raft's `util.go`). One that follows and lists nobody else needs none to be found out.
+async fn list_of(member: &MemberClient, follows: bool) -> Result<Vec<Member>, CallFailed> {
+    if follows
+        && let Ok(alone) = member.own_list().await
+        && alone.len() == 1
+    {
+        return Ok(alone);
+    }
+    member.membership().await
 }
 
 fn leads(report: &MemberReport) -> bool {
@@ -73,10 +86,15 @@ fn leads(report: &MemberReport) -> bool {
 }
 
 impl Observed {
-    /// Whether the first member leads although it has left, although another one is ahead of it, or for the first time
-    /// again; or follows after it has started again in its pod; or was found out before.
+    /// Whether the first member has to show a list with others in it to be believed.
     #[must_use]
     pub fn doubts_first_member(&self, identity: &Identity) -> bool {
+        self.has_evidence_against_first_member(identity) || self.contradicts_first_member(identity)
+    }
+
+    /// Whether it leads although it has left, although another one is ahead of it, or for the first time again; or was
+    /// found out before.
+    fn has_evidence_against_first_member(&self, identity: &Identity) -> bool {
         let (Some(pod), Some(first)) = (self.pods.get(&0), self.answer_of(0)) else {
             return false;
         };
@@ -84,34 +102,54 @@ impl Observed {
         if recorded.is_some_and(|it| it.began_again) {
             return true;
         }
-        let has_founded = || identity.has_begun_alone(first.member_id, first.cluster_id);
-        if !leads(first) {
-            // The real leader finds it within a second, and takes its entries for its own where their terms are the same.
-            return first.leader.is_some() && pod.restarts > 0 && has_founded();
-        }
-        let has_left = !self.status.members.is_empty() && recorded.is_none();
+        // A new pod ends a wrong record. After a recovery that has left the member behind, none is wrong.
+        let has_left = !self.status.members.is_empty()
+            && recorded.is_none()
+            && (may_have_first_file(pod, first) || pod.terminating || self.status.recoveries > 0);
         // A leader has every entry that anybody has applied (Raft, 5.4, Leader Completeness).
         let is_ahead = |other: &MemberReport| {
-            let has_later_leader = other.leader.is_some() && other.term > first.term;
-            (other.applied_index > first.raft_index || has_later_leader)
-                && other.cluster_id == first.cluster_id
-                && self.recorded(other.member_id).is_some()
+            other.applied_index > first.raft_index
+                || other.leader.is_some() && other.term > first.term
         };
-        let others = self.pods.range(1..).filter(|(_, pod)| !pod.terminating);
-        let mut others = others.filter_map(|(ordinal, _)| self.answer_of(*ordinal));
-        let is_first_again = first.term <= FIRST_TERM && self.has_restarted_among_others(pod);
-        (has_left && may_have_first_file(pod, first) || is_first_again || others.any(is_ahead))
-            && has_founded()
+        // It has led to add another one, so with its data it would lead in a later term.
+        let is_first_again = first.term <= FIRST_TERM && self.has_ended_among_others(pod);
+        leads(first)
+            && (has_left || is_first_again || self.fellows_of(first).any(is_ahead))
+            && identity.has_begun_alone(first.member_id, first.cluster_id)
     }
 
-    /// Whether the first member's container was started again after another member got its volume. It has led to add
-    /// that one, so with its data it would lead in a later term.
-    fn has_restarted_among_others(&self, pod: &PodView) -> bool {
+    /// Whether it has restarted, and follows, or leads and is not followed. Beside a list of one that is no evidence: for
+    /// a moment, it is the same when the last other member was removed.
+    fn contradicts_first_member(&self, identity: &Identity) -> bool {
+        let (Some(pod), Some(first)) = (self.pods.get(&0), self.answer_of(0)) else {
+            return false;
+        };
+        let is_at_odds = if leads(first) {
+            let mut voters = self.fellows_of(first).filter(|it| !it.learner);
+            voters.any(|it| it.leader != first.leader) && self.has_ended_among_others(pod)
+        } else {
+            // The real leader finds it within a second, and takes its entries for its own.
+            first.leader.is_some() && pod.restarts > 0
+        };
+        is_at_odds && identity.has_begun_alone(first.member_id, first.cluster_id)
+    }
+
+    /// What the other members of the status say, in pods that are to stay.
+    fn fellows_of(&self, first: &MemberReport) -> impl Iterator<Item = &MemberReport> {
+        let others = self.pods.range(1..).filter(|(_, pod)| !pod.terminating);
+        let others = others.filter_map(|(ordinal, _)| self.answer_of(*ordinal));
+        let cluster = first.cluster_id;
+        others.filter(move |it| it.cluster_id == cluster && self.recorded(it.member_id).is_some())
+    }
+
+    /// Whether a container of the first member has ended after another member got its volume. A kubelet tells of that
+    /// before it tells of the next one.
+    fn has_ended_among_others(&self, pod: &PodView) -> bool {
+        let ended = pod.last_exit.as_ref().and_then(|it| it.finished);
         let is_a_members =
             |uid: &String| self.status.members.iter().any(|it| it.volume.as_ref() == Some(uid));
-        let claims = self.claims.range(1..).map(|(_, claim)| claim);
-        let mut made = claims.filter(|it| is_a_members(&it.uid)).filter_map(|it| it.created);
-        pod.restarts > 0 && made.any(|made| pod.started > Some(made))
+        let mut claims = self.claims.range(1..).map(|(_, claim)| claim);
+        claims.any(|it| it.created.is_some_and(|made| ended > Some(made)) && is_a_members(&it.uid))
     }
 
     /// Goes by what the status has of a first member that has told no list.
@@ -125,10 +163,15 @@ impl Observed {
 
     /// Takes in the list of a first member that is doubted.
     pub fn hear_first_member(&mut self, identity: &Identity, list: &[Member]) {
-        if let [alone] = list
-            && identity.recovery_of_name(&alone.name).is_none()
-        {
+        let [alone] = list else { return };
+        if identity.recovery_of_name(&alone.name).is_some() {
+            return;
+        }
+        if self.has_evidence_against_first_member(identity) {
             self.disown_first_member();
+        } else {
+            let why = "it lists no other member, and is not the leader of all";
+            self.pass_over_first_member(why.to_owned());
         }
     }
 
@@ -139,6 +182,10 @@ impl Observed {
         let mut voters = members.filter(|it| !it.learner && self.recorded(it.id).is_some());
         if voters.any(|voter| list.iter().all(|listed| listed.id != voter.id)) {
             self.disown_first_member();
+            // One that was passed over has no report any more.
+            if let [alone] = list {
+                self.second_cluster = Some(alone.id);
+            }
         }
     }
 

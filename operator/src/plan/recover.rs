@@ -134,6 +134,11 @@ fn advice(desired: &Desired, observed: &Observed, loss: &Loss, word: Option<Stri
         None => String::new(),
     };
     let others = never_again(desired, observed);
+    let stop = observed.second_cluster.map(|_| {
+        let first = desired.identity.member(0);
+        format!("stop the clients, since {first} takes writes that will be lost; ")
+    });
+    let refused = refused + &stop.unwrap_or_default();
     format!(
         "{refused}if they cannot be brought back, recover from {survivor} alone, losing writes that only \
          the others had: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use operator::{
     etcd::{Member, MemberReport},
-    observe::{Membership, Observed},
+    observe::{Exit, Membership, Observed},
     plan::{Task, audit::audit, plan},
     resources::member_config,
     validate::Desired,
@@ -112,34 +112,65 @@ fn one_that_follows_with_a_log_of_its_own_is_told_by_a_voter_that_it_lacks() {
     assert_eq!(observed.second_cluster, Some(list[0].id));
 }
 
-/// Two voters, of which the first leads and the other is silent.
-fn beside_a_silent_one() -> (Desired, Observed) {
+/// Two members, of which the first leads and the other has got its volume 30 s ago.
+fn beside_another(other: &str) -> (Desired, Observed) {
     let (desired, mut observed) =
-        founded("want 2 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter down");
+        founded(&format!("want 2 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 {other}"));
     let claim = observed.claims.get_mut(&1).expect("there");
     claim.created = Some(NOW - SignedDuration::from_secs(30));
     observed.status.members[1].volume = Some(claim.uid.clone());
     (desired, observed)
 }
 
+/// The first member's container has ended so many seconds ago, and it leads in this term.
+fn restarted(observed: &mut Observed, ago: i64, term: u64) {
+    let finished = Some(NOW - SignedDuration::from_secs(ago));
+    observed.pods.get_mut(&0).expect("there").last_exit =
+        Some(Exit { finished, ..Exit::default() });
+    observed.reports.values_mut().flatten().for_each(|it| it.term = term);
+}
+
 #[test]
 fn one_that_leads_for_the_first_time_after_another_has_joined_has_begun_again() {
-    let doubts = |restarts, ago, term| {
-        let (desired, mut observed) = beside_a_silent_one();
-        let pod = observed.pods.get_mut(&0).expect("there");
-        (pod.restarts, pod.started) = (restarts, Some(NOW - SignedDuration::from_secs(ago)));
-        observed.reports.values_mut().flatten().for_each(|it| it.term = term);
+    let doubts = |ago, term| {
+        let (desired, mut observed) = beside_another("voter down");
+        restarted(&mut observed, ago, term);
         observed.doubts_first_member(&desired.identity)
     };
-    assert!(doubts(1, 10, 2));
-    assert!(!doubts(1, 10, 3), "it has gone on with its data");
-    assert!(!doubts(1, 40, 2), "its first start has failed");
-    assert!(!doubts(0, 10, 2), "the clock of its node is ahead");
+    assert!(doubts(10, 2));
+    assert!(!doubts(10, 3), "it has gone on with its data");
+    assert!(!doubts(40, 2), "its first start has failed");
+}
+
+#[test]
+fn one_that_is_only_contradicted_is_neither_believed_nor_given_up() {
+    let (desired, mut observed) = beside_another("voter");
+    restarted(&mut observed, 10, 4);
+    assert!(!observed.doubts_first_member(&desired.identity));
+    observed.reports.values_mut().flatten().skip(1).for_each(|it| it.leader = None);
+    assert!(observed.doubts_first_member(&desired.identity));
+    let list = observed.membership.members().expect("known")[..1].to_vec();
+    observed.hear_first_member(&desired.identity, &list);
+    assert_eq!((observed.second_cluster, observed.answer_of(0)), (None, None));
+    observed.compare_first_member(&list);
+    assert_eq!(observed.second_cluster, Some(list[0].id), "a majority has others");
+}
+
+#[test]
+fn one_that_still_follows_a_leader_who_was_removed_is_not_given_up() {
+    let (desired, mut observed) =
+        founded("want 1 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 leader");
+    observed.pods.get_mut(&0).expect("there").restarts = 1;
+    let list = observed.membership.members().expect("known")[..1].to_vec();
+    observed.hear_first_member(&desired.identity, &list);
+    observed.membership = Membership::NotAsked;
+    observed.compare_first_member(&list);
+    assert_eq!(observed.second_cluster, None);
 }
 
 #[test]
 fn what_was_found_counts_until_it_lists_the_others_again() {
-    let (desired, mut observed) = beside_a_silent_one();
+    let (desired, mut observed) = beside_another("voter down");
     let list = observed.membership.members().expect("known").to_vec();
     observed.status.members[0].began_again = true;
     assert!(observed.doubts_first_member(&desired.identity));
@@ -159,4 +190,6 @@ fn the_real_one_is_not_doubted() {
     observed.status.members.remove(0);
     observed.reports.values_mut().flatten().for_each(|it| it.term = 3);
     assert!(!observed.doubts_first_member(&desired.identity), "a new pod ends a wrong record");
+    observed.status.recoveries = 1;
+    assert!(observed.doubts_first_member(&desired.identity), "a recovery has left it behind");
 }

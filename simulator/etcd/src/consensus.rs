@@ -133,6 +133,12 @@ impl Consensus {
         }
     }
 
+    /// Whether this answers a read, and comes from somebody who is no member as far as this one knows.
+    pub(super) fn is_a_strangers_read_index(&self, message: &Message) -> bool {
+        message.get_msg_type() == MessageType::MsgReadIndexResp
+            && self.node.raft.prs().get(message.from).is_none()
+    }
+
     /// Takes a message from another member.
     pub(super) fn step(&mut self, message: Message) -> Result<(), Panic> {
         self.check_for_lost_log(&message)?;

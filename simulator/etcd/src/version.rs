@@ -63,6 +63,7 @@ impl Version {
             asks_who_looks: fixed(28, 9),
             translates_refusals_in_maintenance: since_36,
             limits_own_requests: since_36,
+            reads_need_a_listed_leader: since_36,
             files_have_no_compaction_mode: !since_36,
             knows_the_version_of_its_storage: since_36,
             blanks_around_alarms: if self >= Self::new(3, 7, 0) { ("  ", "") } else { (" ", " ") },
@@ -151,6 +152,9 @@ pub struct Quirks {
     /// Data of a later minor release is refused by what is written in it, and not by what the log says of the
     /// cluster.
     pub knows_the_version_of_its_storage: bool,
+    /// A leader's answer to a linearizable read is dropped by a member that does not list it (`IsResponseMsg` in raft's
+    /// `util.go`).
+    pub reads_need_a_listed_leader: bool,
     /// What stands between the two fields of an alarm in a status, and after them.
     pub blanks_around_alarms: (&'static str, &'static str),
     /// Whom the alarm CORRUPT names after a compaction.

@@ -294,6 +294,10 @@ impl Member {
             return;
         }
         self.heard(&message, now);
+        if self.raft.is_a_strangers_read_index(&message) && self.quirks().reads_need_a_listed_leader
+        {
+            return;
+        }
         if let Err(Panic::LogLost { commit, last }) = self.raft.step(message) {
             self.stop(End::LogLost { commit, last });
             return;
