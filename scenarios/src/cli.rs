@@ -6,23 +6,20 @@
 
 mod any_operator;
 mod life;
+mod run;
 mod search;
 
 use std::{path::PathBuf, sync::LazyLock};
 
-use clap::{Args, ColorChoice, Parser, Subcommand, builder::ArgPredicate};
+use clap::{Args, ColorChoice, Parser, Subcommand};
 
 pub use self::{
     any_operator::{AnyOperator, Card, TryAdapter},
     life::{Compare, Soak},
+    run::Run,
     search::{Ci, Fuzz, Planted, Shard, Shrink, Sweep},
 };
 pub use crate::run::WorldKind;
-use crate::{
-    kubernetes::KubeOptions,
-    planted::Plant,
-    scenario::{EtcdVersion, Span, version},
-};
 
 /// Takes scenario files through a world and says whether the operator did right.
 #[derive(Debug, Parser)]
@@ -119,77 +116,6 @@ pub struct List {
     /// Print one JSON document.
     #[arg(long)]
     pub json: bool,
-}
-
-/// `run`.
-#[derive(Clone, Debug, Args)]
-pub struct Run {
-    /// Names (see `scenarios list --short`), such as 'tls-*', or paths of scenario files.
-    #[arg(required_unless_present = "all", value_name = "SCENARIO")]
-    pub scenarios: Vec<String>,
-    /// Run all scenarios that come with this program.
-    #[arg(long, conflicts_with = "scenarios")]
-    pub all: bool,
-    /// Where to run.
-    #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
-    #[arg(default_value_if("adapter", ArgPredicate::IsPresent, "serve"))]
-    pub world: WorldKind,
-    /// The root of all randomness; else what the file says, or 1.
-    #[arg(long)]
-    pub seed: Option<u64>,
-    /// Run so many seeds, from --seed on.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
-    pub seeds: u64,
-    /// The share of the runs to make, such as 3/8; the shares together are all of them.
-    #[arg(long, default_value = "1/1", value_name = "I/N")]
-    pub shard: Shard,
-    /// Runs at the same time, in the world `sim`; they are told in their order all the same.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
-    pub jobs: u32,
-    /// Time on the wall after which a run in the world `sim` is a crash, and the next one begins.
-    #[arg(long, value_name = "DURATION")]
-    pub timeout: Option<Span>,
-    /// Tell only what failed or has tested nothing, and the verdict.
-    #[arg(long, short, conflicts_with = "json")]
-    pub quiet: bool,
-    /// Run this version of etcd instead of the one in the file.
-    #[arg(long, value_name = "VERSION", value_parser = version)]
-    pub etcd_version: Option<EtcdVersion>,
-    /// The etcd program for `--world process`; else ETCD_BIN, else the PATH is searched.
-    #[arg(long, value_name = "PATH")]
-    pub etcd: Option<PathBuf>,
-    /// Let nothing pass with a fault that has tested nothing: one that never came, that lasted no
-    /// time, or after which nothing was expected.
-    #[arg(long)]
-    pub strict: bool,
-    /// Run an operator with this bug, or the one that the file names; `scenarios planted` lists them.
-    #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
-    pub planted: Option<&'static Plant>,
-    /// Print one JSON document instead of text.
-    #[arg(long)]
-    pub json: bool,
-    /// Write a JUnit report as well.
-    #[arg(long, value_name = "FILE", value_parser = report_path)]
-    pub junit: Option<PathBuf>,
-    /// Write the trace as well: every request and state change. With several runs, that of the first
-    /// that fails, or else the last one's.
-    #[arg(long, value_name = "FILE", value_parser = report_path)]
-    pub trace: Option<PathBuf>,
-    /// Write a page with a picture of the run as well. With several runs, a page that lists them, and
-    /// one for each that fails.
-    #[arg(long, value_name = "FILE|FOLDER", value_parser = report_path)]
-    pub html: Option<PathBuf>,
-    /// Write a table of what came of each scenario, as a page of Markdown; with --as-of.
-    #[arg(long, value_name = "FILE", requires = "as_of", value_parser = report_path)]
-    pub page: Option<PathBuf>,
-    /// What names the state of the code on that page, such as a commit and a date.
-    #[arg(long, value_name = "TEXT")]
-    pub as_of: Option<String>,
-    #[command(flatten)]
-    pub any: AnyOperator,
-    /// The real cluster.
-    #[command(flatten)]
-    pub kube: KubeOptions,
 }
 
 /// `replay`.
