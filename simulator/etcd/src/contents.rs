@@ -20,6 +20,8 @@ pub struct Contents {
     pub cluster: u64,
     /// The last entry that it knows to be committed.
     pub committed: Mark,
+    /// Whether its volume was rolled back, and the log has not regained what it lost.
+    pub is_rolled_back: bool,
 }
 
 /// One entry of a log. Where two logs have the same one, all entries before it are the same too.
@@ -57,6 +59,7 @@ fn contents(dir: &DataDir) -> Option<Contents> {
     Some(Contents {
         member: identity.member,
         cluster: identity.cluster,
+        is_rolled_back: index < dir.commit_before_rollback,
         committed: Mark {
             index,
             term: dir.log.term_of(index).unwrap_or_default(),
@@ -135,5 +138,23 @@ mod tests {
         let mark = disk.contents()[0].committed.clone();
         disk.corrupt();
         assert_eq!((disk.contents(), disk.has(&mark)), (vec![], false));
+    }
+
+    #[test]
+    fn a_rolled_back_disk_has_the_earlier_log_and_is_marked() {
+        let (snapshot, current) = (disk(&[1, 1], ""), disk(&[1, 1, 2], ""));
+        assert!(!current.contents()[0].is_rolled_back);
+        current.roll_back_to(&snapshot);
+        let contents = &current.contents()[0];
+        assert_eq!((contents.committed.index, contents.is_rolled_back), (2, true));
+    }
+
+    #[test]
+    fn a_database_with_a_flipped_bit_counts_only_where_flips_are_ignored() {
+        let disk = disk(&[1], "");
+        let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
+        Dir::locate(&disks, "/data/1").update(|dir| dir.damaged = true);
+        assert_eq!(disk.without_bit_flips().contents().len(), 1);
+        assert_eq!(disk.contents(), []);
     }
 }

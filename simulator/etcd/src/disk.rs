@@ -53,6 +53,8 @@ pub(super) struct DataDir {
     pub(super) corrupt_database: bool,
     /// Something in the database that nobody reads is not what was written.
     pub(super) damaged: bool,
+    /// The commit index that the log had before its volume was rolled back; 0 if it never was.
+    pub(super) commit_before_rollback: u64,
 }
 
 impl DataDir {
@@ -165,6 +167,35 @@ impl Disk {
             is_full: false,
         };
         Self { inner: Arc::new(Mutex::new(copy)), folder: self.folder.clone() }
+    }
+
+    /// Replaces all content with that of an earlier [`Disk::duplicate`], as restoring a volume
+    /// snapshot does. Stop the process that uses the disk first.
+    pub fn roll_back_to(&self, snapshot: &Self) {
+        let (mut dirs, files) = {
+            let snapshot = snapshot.inner.lock();
+            (snapshot.dirs.clone(), Arc::new(snapshot.files.fork()))
+        };
+        let mut content = self.inner.lock();
+        for (path, dir) in &mut dirs {
+            // A data dir that had been deleted never catches up.
+            dir.commit_before_rollback = content.dirs.get(path).map_or(u64::MAX, |current| {
+                current.log.hard_state().commit.max(current.commit_before_rollback)
+            });
+        }
+        (content.dirs, content.files) = (dirs, files);
+    }
+
+    /// This disk as it appears before a hash check: if a bit has flipped in a database, a copy
+    /// without the flip.
+    #[must_use]
+    pub fn without_bit_flips(&self) -> Self {
+        if !self.of_each_dir(|dir| dir.damaged).contains(&true) {
+            return self.clone();
+        }
+        let copy = self.duplicate();
+        copy.inner.lock().dirs.values_mut().for_each(|dir| dir.damaged = false);
+        copy
     }
 
     /// IDs of the member and cluster whose data is at `path` relative to the mount.

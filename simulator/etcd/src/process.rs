@@ -100,6 +100,13 @@ impl Running {
         })
     }
 
+    /// Whether this member knows of a CORRUPT alarm for any member.
+    #[must_use]
+    pub fn has_corrupt_alarm(&self) -> bool {
+        let server = self.server();
+        server.is_some_and(|it| it.look(|member| member.state().has_alarm(crate::state::CORRUPT)))
+    }
+
     /// What it would tell clients now; `None` while it does not serve them.
     #[must_use]
     pub fn glance(&self) -> Option<Glance> {

@@ -165,6 +165,10 @@ impl Process for EtcdProcess {
         self.0.damage_database()
     }
 
+    fn has_corrupt_alarm(&self) -> bool {
+        self.0.has_corrupt_alarm()
+    }
+
     fn refresh_files(&self, changed: BTreeMap<String, Vec<u8>>) {
         self.0.refresh_files(changed);
     }

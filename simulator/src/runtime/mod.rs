@@ -197,6 +197,12 @@ impl SimRuntime {
         self.is_done_by(namespace, pod, |process| process.damage_database())
     }
 
+    /// Whether the member in a pod knows of a CORRUPT alarm.
+    #[must_use]
+    pub fn has_corrupt_alarm(&self, namespace: &str, pod: &str) -> bool {
+        self.is_done_by(namespace, pod, |process| process.has_corrupt_alarm())
+    }
+
     fn is_done_by(&self, namespace: &str, pod: &str, does: impl Fn(&dyn Process) -> bool) -> bool {
         let Some(container) = self.running_in(namespace, pod) else {
             return false;

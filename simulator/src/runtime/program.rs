@@ -61,6 +61,11 @@ pub trait Process: Send {
         false
     }
 
+    /// Whether it is an etcd member that knows of a CORRUPT alarm.
+    fn has_corrupt_alarm(&self) -> bool {
+        false
+    }
+
     /// Changes files of mounted ConfigMaps and Secrets, by absolute path. Most programs read them once.
     fn refresh_files(&self, _changed: BTreeMap<String, Vec<u8>>) {}
 

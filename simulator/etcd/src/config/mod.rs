@@ -29,6 +29,7 @@ const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
 const DEFAULT_CATCH_UP: u64 = 5_000;
+const DEFAULT_COMPACT_HASH_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_ELECTION_MS: u64 = 50_000;
 
 /// Options that would change what a client or a peer sees, and are not modelled.
@@ -71,6 +72,10 @@ pub(super) struct Config {
     pub(super) compaction: Option<Compaction>,
     /// Members compare their data after each compaction.
     pub(super) compares_hashes: bool,
+    /// `--compact-hash-check-time`: how often the leader looks for a new compaction to compare.
+    pub(super) compact_hash_check_interval: Duration,
+    /// `--corrupt-check-time`: how often the leader compares its current hash with its peers.
+    pub(super) corrupt_check_interval: Option<Duration>,
     retention: String,
     /// There is a mode for it.
     has_compaction_mode: bool,
@@ -247,6 +252,9 @@ impl Values {
             quota: self.quota(),
             compaction: self.compaction(has_compaction_mode),
             compares_hashes: self.compares_hashes(),
+            compact_hash_check_interval: (self.interval("compact-hash-check-time"))
+                .unwrap_or(DEFAULT_COMPACT_HASH_CHECK_INTERVAL),
+            corrupt_check_interval: self.interval("corrupt-check-time"),
             retention: self.text("auto-compaction-retention", "0"),
             has_compaction_mode,
             max_request: self.most("max-request-bytes", MAX_REQUEST_BYTES),
@@ -328,6 +336,15 @@ impl Values {
         let gates = self.text("feature-gates", "");
         gates.split(',').any(|gate| gate == "CompactHashCheck=true")
             || self.switch("experimental-compact-hash-check-enabled", false)
+    }
+
+    /// A positive duration flag, under its own or its experimental name. A configuration file
+    /// gives durations in nanoseconds.
+    fn interval(&self, name: &str) -> Option<Duration> {
+        let experimental = || self.values.get(&format!("experimental-{name}"));
+        let text = self.values.get(name).or_else(experimental)?;
+        let interval = text.parse().map(Duration::from_nanos).ok();
+        interval.or_else(|| retention::duration(text)).filter(|interval| !interval.is_zero())
     }
 
     /// 0 means the default, a negative value no quota at all.

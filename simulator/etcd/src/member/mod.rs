@@ -252,6 +252,13 @@ impl Member {
         (store.compacted() == revision).then(|| store.hash(revision))
     }
 
+    /// The compact revision and the hash of all keys at `revision`, if the store has that revision.
+    pub(super) fn hash_at_revision(&self, revision: i64) -> Option<(i64, u32)> {
+        let store = &self.state.store;
+        let is_stored = (store.compacted()..=store.revision()).contains(&revision);
+        is_stored.then(|| (store.compacted(), store.hash(revision)))
+    }
+
     /// Changes what is in the database and nobody reads: a bit has flipped on the disk.
     pub(super) fn damage(&mut self) {
         self.state.store.damage();

@@ -150,6 +150,9 @@ async fn welcome(server: &Arc<Server>, question: &Question, ask: Ask) -> (Said, 
         Ask::Hash(revision) => {
             Said::Hash(server.look(|member| member.hash_at_compaction(revision)))
         }
+        Ask::HashAtRevision(revision) => {
+            Said::HashAtRevision(server.look(|member| member.hash_at_revision(revision)))
+        }
         Ask::Members | Ask::Version => Said::NotMe,
     };
     (said, Then::Nothing)

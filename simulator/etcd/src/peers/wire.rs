@@ -35,6 +35,8 @@ pub(crate) enum Ask {
     Copy,
     /// What is your hash of all keys, compacted up to this revision?
     Hash(i64),
+    /// What are your compact revision and your hash of all keys at this revision?
+    HashAtRevision(i64),
 }
 
 /// What it is answered.
@@ -47,6 +49,7 @@ pub(crate) enum Said {
     Seconds(i64),
     LeaseLeft(Option<(i64, i64)>),
     Hash(Option<u32>),
+    HashAtRevision(Option<(i64, u32)>),
     /// The request was understood and failed.
     Refused(Failure),
     /// You belong to another cluster.
@@ -107,6 +110,7 @@ impl Question {
             Ask::Copy => (7, 0),
             Ask::Hash(revision) => (8, revision),
             Ask::Post => (9, 0),
+            Ask::HashAtRevision(revision) => (10, revision),
         };
         Self { kind, argument, cluster, from, to, urls: Vec::new() }
     }
@@ -122,6 +126,7 @@ impl Question {
             7 => Ask::Copy,
             8 => Ask::Hash(self.argument),
             9 => Ask::Post,
+            10 => Ask::HashAtRevision(self.argument),
             _ => return None,
         })
     }
@@ -149,6 +154,11 @@ impl Reply {
                 reply.numbers = hash.map(i64::from).into_iter().collect();
                 6
             }
+            Said::HashAtRevision(found) => {
+                reply.numbers =
+                    found.map_or(Vec::new(), |(compacted, hash)| vec![compacted, hash.into()]);
+                7
+            }
             Said::Refused(Failure::LearnerNotReady) => 10,
             Said::Refused(Failure::MemberNotFound) => 11,
             Said::Refused(Failure::NotALearner) => 12,
@@ -173,6 +183,10 @@ impl Reply {
             6 => {
                 let hash = self.numbers.first().copied();
                 Said::Hash(hash.and_then(|hash| u32::try_from(hash).ok()))
+            }
+            7 => {
+                let hash = self.numbers.get(1).and_then(|hash| u32::try_from(*hash).ok());
+                Said::HashAtRevision(self.numbers.first().copied().zip(hash))
             }
             10 => Said::Refused(Failure::LearnerNotReady),
             11 => Said::Refused(Failure::MemberNotFound),

@@ -31,8 +31,6 @@ use crate::{
 const HOUR: Duration = Duration::from_secs(3600);
 /// Between two looks at revisions, where they are counted.
 const COUNTED_EVERY: Duration = Duration::from_secs(300);
-/// Default of `--compact-hash-check-time`.
-const COMPARED_EVERY: Duration = Duration::from_secs(60);
 /// Bytes in use that are written anew in a second.
 const DEFRAGMENTED_PER_SECOND: f64 = 100e6;
 
@@ -55,6 +53,9 @@ impl Server {
         }
         if compares {
             self.process.spawn(Arc::clone(self).compare_hashes());
+        }
+        if let Some(interval) = self.look(|member| member.config().corrupt_check_interval) {
+            self.process.spawn(Arc::clone(self).check_for_corruption(interval));
         }
     }
 
@@ -103,9 +104,10 @@ impl Server {
     /// depends on the release: see [`Names`]. Not modelled: before 3.5.10 a leader that was started again during a
     /// compaction has a wrong hash, and raises a false alarm (etcd issue 15919).
     async fn compare_hashes(self: Arc<Self>) {
+        let interval = self.look(|member| member.config().compact_hash_check_interval);
         let mut compared = 0;
         loop {
-            sleep(COMPARED_EVERY).await;
+            sleep(interval).await;
             let (leads, revision) =
                 self.look(|member| (member.is_leader(), member.state().store.compacted()));
             if leads && revision > compared && self.compare_at(revision).await {

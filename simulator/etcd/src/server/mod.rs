@@ -5,6 +5,7 @@
 //! Deliberately does not know: gRPC, HTTP; those call [`Server::act`] and the requests below.
 
 mod chores;
+mod corrupt_check;
 mod requests;
 
 use std::{

@@ -3,6 +3,7 @@
 //! Each test is a sentence that was measured on real etcd.
 
 mod copying;
+mod corruption;
 mod faults;
 mod fixture;
 mod linearizable;

@@ -1,0 +1,59 @@
+//! The periodic corruption check that `--corrupt-check-time` enables.
+//!
+//! Source: `PeriodicCheck` in etcd's `server/etcdserver/corrupt.go`. Unlike the compact hash check,
+//! it looks for no majority in any release. The leader takes its own hash as correct, so a corrupt
+//! leader raises the alarm for a healthy follower.
+
+use std::{sync::Arc, time::Duration};
+
+use etcd_client::proto::PbAlarmRequest;
+use tokio::time::sleep;
+
+use super::Server;
+use crate::{
+    command::Op,
+    member::Member,
+    peers::wire::{Ask, Said},
+    state::CORRUPT,
+};
+
+impl Server {
+    /// Runs the check at this interval whenever this member is the leader.
+    pub(super) async fn check_for_corruption(self: Arc<Self>, interval: Duration) {
+        loop {
+            sleep(interval).await;
+            if !self.look(Member::is_leader) {
+                continue;
+            }
+            let Some(member_id) = self.first_differing_peer().await else { continue };
+            // Only a leader that can still serve a linearizable read raises the alarm.
+            if self.read().await.is_ok() {
+                let alarm = PbAlarmRequest { action: 1, member_id, alarm: CORRUPT };
+                // If this fails, the next check raises the alarm.
+                let _ = self.replicate(Op::Alarm(alarm)).await;
+            }
+        }
+    }
+
+    /// The peer with the lowest ID whose hash at this member's revision differs. Peers that lag or
+    /// have another compact revision cannot be compared.
+    async fn first_differing_peer(&self) -> Option<u64> {
+        let (revision, own, mut peers) = self.look(|member| {
+            let revision = member.state().store.revision();
+            let peers = member.state().members.ids().filter(|id| *id != member.id());
+            (revision, member.hash_at_revision(revision), peers.collect::<Vec<u64>>())
+        });
+        let (own_compacted, own_hash) = own?;
+        peers.sort_unstable();
+        for peer in peers {
+            let answer = self.peers.ask(peer, Ask::HashAtRevision(revision)).await;
+            if let Some(Said::HashAtRevision(Some((compacted, hash)))) = answer
+                && compacted == own_compacted
+                && hash != own_hash
+            {
+                return Some(peer);
+            }
+        }
+        None
+    }
+}
