@@ -98,6 +98,27 @@ impl Bucket {
         self.objects.keys().map(String::as_str)
     }
 
+    /// Every object with its content, in the order of their keys.
+    pub fn objects(&self) -> impl Iterator<Item = (&str, &Bytes)> {
+        self.objects.iter().map(|(key, object)| (key.as_str(), &object.content))
+    }
+
+    /// When an object was last written.
+    #[must_use]
+    pub fn modified(&self, key: &str) -> Option<Timestamp> {
+        self.objects.get(key).map(|object| object.modified)
+    }
+
+    /// Removes an object without a request, and returns its content.
+    pub fn remove(&mut self, key: &str) -> Option<Bytes> {
+        self.objects.remove(key).map(|object| object.content)
+    }
+
+    /// Stores an object without a request, unless the key is in use.
+    pub fn insert_if_absent(&mut self, key: &str, content: Bytes, modified: Timestamp) {
+        self.objects.entry(key.to_owned()).or_insert(Object { content, modified });
+    }
+
     /// Changes one byte of an object, as a disk that decays does. Gives whether there is one.
     pub fn damage(&mut self, key: &str) -> bool {
         let object = self.objects.get_mut(key);

@@ -7,7 +7,7 @@
 
 mod bucket;
 
-use std::{io, sync::Arc};
+use std::{fmt, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -37,11 +37,21 @@ pub enum Trouble {
     Stalled,
 }
 
+/// Conditions that change while a store runs, and that its owner keeps track of.
+pub trait Conditions: fmt::Debug + Send + Sync {
+    /// How long the store takes before it handles a request with this HTTP method and path.
+    fn delay(&self, method: &str, path: &str) -> Duration;
+
+    /// What is wrong with the store now.
+    fn trouble(&self) -> Trouble;
+}
+
 /// A store; a clone is another handle on the same one.
 #[derive(Clone, Debug)]
 pub struct S3 {
     bucket: Arc<Mutex<Bucket>>,
     trouble: Arc<Mutex<Trouble>>,
+    conditions: Option<Arc<dyn Conditions>>,
     clock: Clock,
 }
 
@@ -49,7 +59,14 @@ impl S3 {
     /// A store with one empty bucket.
     #[must_use]
     pub fn new(bucket: &str, clock: Clock) -> Self {
-        Self { bucket: Arc::new(Mutex::new(Bucket::new(bucket))), trouble: Arc::default(), clock }
+        let bucket = Arc::new(Mutex::new(Bucket::new(bucket)));
+        Self { bucket, trouble: Arc::default(), conditions: None, clock }
+    }
+
+    /// The same store under these conditions. [`S3::set_trouble`] takes precedence over them.
+    #[must_use]
+    pub fn under(self, conditions: Arc<dyn Conditions>) -> Self {
+        Self { conditions: Some(conditions), ..self }
     }
 
     /// Its bucket.
@@ -91,7 +108,15 @@ impl S3 {
     async fn answer(&self, request: http::Request<Incoming>) -> io::Result<Response<Full<Bytes>>> {
         let (head, body) = request.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
-        let trouble = *self.trouble.lock();
+        let delay =
+            self.conditions.as_ref().map(|it| it.delay(head.method.as_str(), head.uri.path()));
+        if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
+            tokio::time::sleep(delay).await;
+        }
+        let trouble = match (*self.trouble.lock(), &self.conditions) {
+            (Trouble::None, Some(conditions)) => conditions.trouble(),
+            (trouble, _) => trouble,
+        };
         let changes = ![Method::GET, Method::HEAD].contains(&head.method);
         let refuse = |status, code| Answer::refusal(status, code, "Please try again later.");
         let answer = match trouble {

@@ -55,7 +55,7 @@ use crate::{
     determinism::Seed,
     kubernetes::{
         api::ApiServer,
-        control_plane::{self, ControlPlane, Places},
+        control_plane::{self, ControlPlane, Places, Workers},
         controllers::timings::Timings,
         runtime::ContainerRuntime,
     },
@@ -79,13 +79,16 @@ pub struct WorldOptions {
     pub timings: Timings,
     /// Where volumes are, and what other nodes there are.
     pub places: Places,
+    /// Taints and clocks of the worker nodes.
+    pub workers: Workers,
 }
 
 impl WorldOptions {
     /// Three nodes with the timings of a quiet cluster.
     #[must_use]
     pub fn new(seed: Seed) -> Self {
-        Self { seed, nodes: 3, timings: Timings::default(), places: Places::default() }
+        let (timings, places, workers) = Default::default();
+        Self { seed, nodes: 3, timings, places, workers }
     }
 }
 
@@ -159,6 +162,7 @@ impl World {
             nodes: options.nodes,
             timings: options.timings,
             places: options.places,
+            workers: options.workers,
             sign: kubernetes::sign,
         });
         let names = kubernetes::names(&plane, platform.clock);

@@ -106,6 +106,22 @@ impl Operator {
         self.world.net().spawn(host, Box::pin(process));
     }
 
+    /// Starts another replica on a host of its own. It shares this one's wire and call counter.
+    ///
+    /// # Errors
+    /// When there is no address left.
+    pub fn start_replica(&self, options: Options) -> std::io::Result<Self> {
+        let replica = Self {
+            host: self.world.net().add_host("operator-replica")?,
+            stop: Arc::new(watch::channel(false).0),
+            ended: Arc::default(),
+            killed: Arc::default(),
+            ..self.clone()
+        };
+        replica.boot(options);
+        Ok(replica)
+    }
+
     /// A backend as the operator has it: calls through it are the operator's.
     #[must_use]
     pub fn backend(&self) -> Backend {

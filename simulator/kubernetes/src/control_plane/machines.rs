@@ -56,8 +56,10 @@ impl ControlPlane {
     }
 
     pub(super) fn join(&mut self, api: &mut ApiServer, now: Timestamp, machine: nodes::Machine) {
-        nodes::join(api, &mut self.notes, now, &machine);
+        let workers = self.options.workers;
+        nodes::join(api, &mut self.notes, now, &machine, workers);
         self.kubelets.add(&machine.name, &machine.ip);
+        self.kubelets.set_clock_offset(&machine.name, workers.clock_offset(self.machines.len()));
         self.machines.push(machine);
     }
 }

@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 
 pub use self::{
     drive::{Calls, Shared, drive, logs},
+    nodes::Workers,
     places::{Places, Reach, node_affinity},
 };
 use super::{
@@ -68,6 +69,8 @@ pub struct Options {
     pub timings: Timings,
     /// Where its volumes are, and what other nodes it has.
     pub places: Places,
+    /// Taints and clocks of the worker nodes.
+    pub workers: Workers,
     /// Signs for cert-manager, where that is installed.
     pub sign: Sign,
 }
@@ -79,6 +82,7 @@ impl Default for Options {
             nodes: 3,
             timings: Timings::default(),
             places: Places::default(),
+            workers: Workers::default(),
             sign: |_, _, _| Err("not modelled: a cert-manager that nobody signs for".to_owned()),
         }
     }

@@ -3,7 +3,7 @@
 //! Owns: the objects that no user creates and every workload needs, and the machines behind them.
 //! Always holds: nodes are ready from the start; the class `standard` is the default one.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::places::{HOSTNAME, Places, Reach, ZONE};
@@ -20,6 +20,24 @@ const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
 
 /// The role of nodes that run the control plane; they are tainted with it.
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+
+/// Settings of all worker nodes, including those that join later.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Workers {
+    /// Whether they have the taint `dedicated=etcd:NoSchedule`.
+    pub tainted: bool,
+    /// The largest offset of their clocks. An offset shows in the times that a kubelet writes into
+    /// the status of its pods.
+    pub clock_skew: SignedDuration,
+}
+
+impl Workers {
+    /// The clock offset of the machine that joins at this index: in turn ahead, behind, and less so.
+    pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
+        const HALVES: [i32; 5] = [2, -2, 0, 1, -1];
+        self.clock_skew * HALVES[index % HALVES.len()] / 2
+    }
+}
 
 /// A machine of the cluster.
 #[derive(Clone, Debug)]
@@ -73,8 +91,14 @@ pub(super) fn create_class(api: &mut ApiServer, now: Timestamp, reach: Reach) {
 }
 
 /// Creates the Node of a machine and what belongs to it.
-pub(super) fn join(api: &mut ApiServer, notes: &mut Vec<Note>, now: Timestamp, machine: &Machine) {
-    let created = api.create(now, "kubelet", &NODES, node(machine));
+pub(super) fn join(
+    api: &mut ApiServer,
+    notes: &mut Vec<Note>,
+    now: Timestamp,
+    machine: &Machine,
+    workers: Workers,
+) {
+    let created = api.create(now, "kubelet", &NODES, node(machine, workers));
     if let Ok(created) = &created {
         let mut ready = (**created).clone();
         ready["status"] = status(&machine.name, &machine.ip, now);
@@ -95,7 +119,7 @@ fn ignore_existing<T>(result: Result<T, crate::api::ApiError>) {
     }
 }
 
-fn node(machine: &Machine) -> Value {
+fn node(machine: &Machine, workers: Workers) -> Value {
     let name = &machine.name;
     let mut node = json!({
         "metadata": {"name": name, "labels": {
@@ -111,6 +135,9 @@ fn node(machine: &Machine) -> Value {
     if machine.control_plane {
         node["metadata"]["labels"][CONTROL_PLANE] = json!("");
         node["spec"]["taints"] = json!([{"key": CONTROL_PLANE, "effect": "NoSchedule"}]);
+    } else if workers.tainted {
+        node["spec"]["taints"] =
+            json!([{"key": "dedicated", "value": "etcd", "effect": "NoSchedule"}]);
     }
     node
 }

@@ -102,6 +102,33 @@ impl Default for Timings {
     }
 }
 
+impl Timings {
+    /// Multiplies every reaction time by `factor`. Periods and timeouts are configuration, not
+    /// load, and stay as they are.
+    #[must_use]
+    pub fn slowed_by(mut self, factor: i32) -> Self {
+        let reactions = [
+            &mut self.controller,
+            &mut self.signing,
+            &mut self.scheduler,
+            &mut self.provision,
+            &mut self.endpoints,
+            &mut self.garbage,
+            &mut self.kubelet,
+            &mut self.mount,
+            &mut self.sandbox,
+            &mut self.container_start,
+            &mut self.teardown,
+            &mut self.dns,
+            &mut self.proxy,
+        ];
+        for delay in reactions {
+            *delay = Delay { least: delay.least * factor, most: delay.most * factor };
+        }
+        self
+    }
+}
+
 /// Draws delays from a seeded stream.
 #[derive(Debug)]
 pub struct Draw {

@@ -123,8 +123,12 @@ impl Kubelets {
             least: SignedDuration::ZERO,
             most: SignedDuration::from_nanos(i64::try_from(most).unwrap_or(0)),
         };
-        let node =
-            Node { name: name.to_owned(), ip: ip.to_owned(), phase: self.draw.delay(relist) };
+        let node = Node {
+            name: name.to_owned(),
+            ip: ip.to_owned(),
+            phase: self.draw.delay(relist),
+            clock_offset: SignedDuration::ZERO,
+        };
         let kubelet = Kubelet {
             node,
             power: Power::On,
@@ -135,6 +139,13 @@ impl Kubelets {
             missed: Vec::new(),
         };
         self.nodes.insert(name.to_owned(), kubelet);
+    }
+
+    /// Sets how far a node's clock is ahead of the API server's.
+    pub(crate) fn set_clock_offset(&mut self, node: &str, offset: SignedDuration) {
+        if let Some(kubelet) = self.nodes.get_mut(node) {
+            kubelet.node.clock_offset = offset;
+        }
     }
 
     /// Since when each node has been silent; nodes that speak are not there.

@@ -312,7 +312,7 @@ impl PodWorker {
             return;
         }
         let now = context.now();
-        let view = PodView {
+        let mut view = PodView {
             inits: self.views(0..self.inits),
             containers: self.views(self.inits..self.containers.len()),
             ip: self.ip.map(|ip| ip.to_string()),
@@ -321,7 +321,9 @@ impl PodWorker {
             start: self.since,
             terminal: matches!(self.stage, Stage::Leaving | Stage::Finished | Stage::Gone),
         };
-        let status = status::status(&self.pod, &view, now);
+        let offset = context.node.clock_offset;
+        view.shift_times(offset);
+        let status = status::status(&self.pod, &view, now + offset);
         if status != self.pod["status"] {
             let mut pod = (*self.pod).clone();
             pod["status"] = status;

@@ -30,6 +30,8 @@ pub(super) struct Node {
     pub(super) ip: String,
     /// When in each period of relisting this kubelet relists.
     pub(super) phase: SignedDuration,
+    /// How far the node's clock is ahead of the API server's.
+    pub(super) clock_offset: SignedDuration,
 }
 
 impl PodContext<'_, '_> {

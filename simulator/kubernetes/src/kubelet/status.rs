@@ -5,7 +5,7 @@
 //! pod that has ended does not come back; conditions of others are kept.
 //! Deliberately does not know: how the kubelet came to see it.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::container_status::{ContainerView, Shown, container_status};
@@ -28,6 +28,27 @@ pub struct PodView {
     pub start: Timestamp,
     /// Whether no container will be started any more.
     pub terminal: bool,
+}
+
+impl PodView {
+    /// Converts all times to a clock that is ahead by `offset`.
+    pub(super) fn shift_times(&mut self, offset: SignedDuration) {
+        self.start += offset;
+        for container in self.inits.iter_mut().chain(&mut self.containers) {
+            let current = match &mut container.state {
+                Shown::Waiting { .. } => None,
+                Shown::Running { since, .. } => {
+                    *since += offset;
+                    None
+                }
+                Shown::Terminated(ended) => Some(ended),
+            };
+            for ended in current.into_iter().chain(&mut container.last) {
+                ended.started += offset;
+                ended.finished += offset;
+            }
+        }
+    }
 }
 
 /// The status of a pod.

@@ -8,4 +8,5 @@ mod quotas;
 mod services;
 mod sets;
 mod storage;
+mod workers;
 mod world;
