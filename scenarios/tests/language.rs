@@ -212,6 +212,7 @@ fn every_sentence_of_the_table_can_be_written() {
             ("<peer>", "the leader"),
             ("<delay>", "3s"),
             ("<factor>", "10"),
+            ("<nodes>", "5"),
             ("<times>", "20"),
             ("<call>", "MemberAdd"),
             ("<kind>", "ConfigMap"),
@@ -318,6 +319,7 @@ fn surroundings(pick: u32) -> Surroundings {
         places: Places { volumes: reaches[pick as usize % 3], control_plane: pick % 2 == 0 },
         installed: Installed { mesh: pick % 5 == 0, owned_pods_only: pick % 7 == 0 },
         own: owned.map(|kind| Own { kind, name: format!("mine-{pick}") }).collect(),
+        environment: Default::default(),
     }
 }
 

@@ -13,12 +13,16 @@
 
 pub mod call;
 pub mod circumstance;
+mod damage;
+mod fallback;
 pub mod target;
 pub mod trigger;
 
 pub use self::{
     call::{Call, Moment, Nth},
     circumstance::Circumstance,
+    damage::Damage,
+    fallback::Role,
     target::{Target, Victim},
     trigger::{Situation, Trigger},
 };

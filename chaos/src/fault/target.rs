@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
+use super::Role;
 use crate::{Observation, observation::Pod};
 
 /// A member, by role or by the ordinal of its pod, or several.
@@ -27,6 +28,10 @@ pub enum Target {
     Zone,
     /// Whoever has a pod.
     All,
+    /// One member, chosen by the seed when the fault fires.
+    Any,
+    /// A member with this role, or any member if none has it.
+    OrAny(Role),
 }
 
 /// Who was hit.
@@ -47,12 +52,13 @@ impl Target {
     #[must_use]
     pub fn is_group(self) -> bool {
         matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)
+            || self == Self::OrAny(Role::Majority)
     }
 
     /// Who that is in this look, of a group the first; `None` when there is nobody.
     #[must_use]
     pub fn find(self, look: &Observation) -> Option<Victim> {
-        self.candidates(look).next()
+        self.ranked(look, 0).into_iter().next()
     }
 
     /// All who are meant, given the zone of each node; nobody where there are too few.
@@ -72,6 +78,10 @@ impl Target {
                 let is_there = |it: &Victim| zone.is_some() && zones.get(&it.node) == zone;
                 Self::All.candidates(look).filter(is_there).collect()
             }
+            Self::OrAny(Role::Majority) => {
+                let majority = Self::Majority.find_all(look, zones);
+                if majority.is_empty() { Self::Any.find_all(look, zones) } else { majority }
+            }
             _ => self.find(look).into_iter().collect(),
         }
     }
@@ -79,16 +89,23 @@ impl Target {
     /// This member, with another one as its peer.
     #[must_use]
     pub fn find_link(self, other: Self, look: &Observation) -> Option<Victim> {
-        self.candidates(look).find_map(|one| {
-            let peer = other.candidates(look).find(|it| it.pod != one.pod)?;
+        self.choose_link(other, look, 0)
+    }
+
+    /// Like [`Target::find_link`], with the `choice` of [`Target::ranked`].
+    #[must_use]
+    pub fn choose_link(self, other: Self, look: &Observation, choice: u64) -> Option<Victim> {
+        self.ranked(look, choice).into_iter().find_map(|one| {
+            let mut peers = other.ranked(look, choice.rotate_right(32)).into_iter();
+            let peer = peers.find(|it| it.pod != one.pod)?;
             Some(Victim { peer: Some(Box::new(peer)), ..one })
         })
     }
 
-    fn candidates(self, look: &Observation) -> impl Iterator<Item = Victim> {
+    pub(super) fn candidates(self, look: &Observation) -> impl Iterator<Item = Victim> {
         let leader = leader(look);
         let found = look.pods.iter().filter(move |pod| match (self, &pod.member) {
-            (Self::All, _) => true,
+            (Self::All | Self::Any | Self::OrAny(_), _) => true,
             // Generated names have no number: the oldest pod is the first.
             (Self::Ordinal(nth), _) if look.pods.iter().any(|pod| pod.ordinal().is_none()) => {
                 look.pods.get(nth as usize) == Some(pod)
@@ -106,7 +123,7 @@ impl Target {
     }
 }
 
-fn victim(pod: &Pod) -> Victim {
+pub(super) fn victim(pod: &Pod) -> Victim {
     Victim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
 }
 
@@ -159,6 +176,8 @@ impl fmt::Display for Target {
             Self::Majority => f.write_str("a majority"),
             Self::Zone => f.write_str("a zone"),
             Self::All => f.write_str("all members"),
+            Self::Any => f.write_str("any member"),
+            Self::OrAny(role) => write!(f, "{} or any member", role.target()),
         }
     }
 }

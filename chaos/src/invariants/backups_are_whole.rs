@@ -5,7 +5,7 @@
 //! that an upload which breaks off midway is never taken for a backup.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenAct};
+use crate::{Observation, fault::Damage, observation::ForbiddenAct};
 
 /// Has no memory: a look tells all that was seen so far.
 pub struct BackupsAreWhole;
@@ -17,6 +17,10 @@ impl Invariant for BackupsAreWhole {
 
     fn source(&self) -> &'static str {
         "the format of backups: the manifest is written last"
+    }
+
+    fn allow_for(&mut self, damage: Damage) -> bool {
+        damage != Damage::StoreObject
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {

@@ -15,6 +15,7 @@ use std::{
 use super::Invariant;
 use crate::{
     Observation,
+    fault::Damage,
     observation::{Backup, Content},
 };
 
@@ -35,6 +36,8 @@ pub struct BackupsKeepTheirPromise {
     complete: BTreeMap<String, Content>,
     /// Since when the store lacks what an EtcdBackup names.
     lacking: BTreeMap<String, Duration>,
+    /// Whether a fault has removed an object from a store.
+    is_store_damaged: bool,
 }
 
 /// A write that a majority has.
@@ -52,6 +55,11 @@ impl Invariant for BackupsKeepTheirPromise {
 
     fn source(&self) -> &'static str {
         "this project's promise"
+    }
+
+    fn allow_for(&mut self, damage: Damage) -> bool {
+        self.is_store_damaged |= damage == Damage::StoreObject;
+        true
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
@@ -128,7 +136,7 @@ impl BackupsKeepTheirPromise {
     }
 
     fn judge_store(&mut self, backup: &Backup, content: &Content, at: Duration) -> Option<String> {
-        if content.is_stored != Some(false) {
+        if content.is_stored != Some(false) || self.is_store_damaged {
             self.lacking.remove(&backup.uid);
             return None;
         }

@@ -5,7 +5,7 @@
 //! kinds of backups none worked).
 
 use super::Invariant;
-use crate::Observation;
+use crate::{Observation, fault::Damage};
 
 /// What the condition `BackedUp` says after such a drill.
 const REASON: &str = "DrillFailed";
@@ -20,6 +20,11 @@ impl Invariant for DrillsPass {
 
     fn source(&self) -> &'static str {
         "GitLab's outage of 31 January 2017"
+    }
+
+    /// A drill is right to fail on an incomplete backup, and on one of a corrupt database.
+    fn allow_for(&mut self, damage: Damage) -> bool {
+        !matches!(damage, Damage::StoreObject | Damage::Database)
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {

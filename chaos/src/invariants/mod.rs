@@ -47,7 +47,7 @@ pub mod strangers_are_left_alone;
 
 use std::time::Duration;
 
-use crate::{Observation, Violation};
+use crate::{Observation, Violation, fault::Damage};
 
 /// One rule with its memory.
 pub trait Invariant {
@@ -59,6 +59,12 @@ pub trait Invariant {
 
     /// Judges the next look; evidence when the rule is broken.
     fn judge(&mut self, look: &Observation) -> Option<String>;
+
+    /// Adapts the rule to damage that a fault has done. Returns `false` if the damage itself can
+    /// break the rule, so that a violation would say nothing about the operator.
+    fn allow_for(&mut self, _damage: Damage) -> bool {
+        true
+    }
 }
 
 /// Something that is wrong only once it has lasted.
@@ -160,6 +166,11 @@ impl Watch {
         new
     }
 
+    /// Stops checking, for the rest of the run, what this damage alone can break.
+    pub fn allow_for(&mut self, damage: Damage) {
+        self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
+    }
+
     /// Everything found so far.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
@@ -199,6 +210,17 @@ mod tests {
         ];
         for look in walk {
             assert_eq!(watch.judge(&look), [], "at {:?}", look.at);
+        }
+    }
+
+    #[test]
+    fn half_a_backup_is_excused_only_after_a_store_object_was_lost() {
+        let half = crate::observation::ForbiddenAct::HalfABackup("a.json names a.db".to_owned());
+        let look = Observation { forbidden_acts: vec![half], ..Observation::default() };
+        for (damage, violations) in [(Damage::Rollback, 1), (Damage::StoreObject, 0)] {
+            let mut watch = Watch::default();
+            watch.allow_for(damage);
+            assert_eq!(watch.judge(&look).len(), violations, "{damage:?}");
         }
     }
 }

@@ -10,12 +10,13 @@ use std::{
     time::Duration,
 };
 
+use chaos::fault::Damage;
 use simulator::{
     kubernetes::api::Outage,
     world::{Outgoing, Ruling},
 };
 
-use super::{Place, Row, USUAL, at_once, operator::lay_off};
+use super::{Place, Row, USUAL, at_once, older_crd, operator::lay_off};
 use crate::world::{Done, READ_THE_PAST, Strike, lacks, refuse};
 
 /// How much later a slow API server answers.
@@ -114,6 +115,15 @@ pub(super) static ROWS: &[Row] = &[
         cause: "several API servers, one of them behind: time travel (Sieve, OSDI 2022)",
         meets: |_| Some(READ_THE_PAST.to_owned()),
         begin: |it| Box::pin(go_back(it)),
+        ..OF_THE_API_SERVER
+    },
+    Row {
+        words: "apply an older CRD for <duration>",
+        cause: "a rollback of the chart, or a stale copy in git: newer fields are pruned, and the user writes them again at the end",
+        odds: 0.15,
+        is_drawn: false,
+        damage: Some(Damage::Schema),
+        begin: |it| Box::pin(older_crd::begin(it)),
         ..OF_THE_API_SERVER
     },
 ];

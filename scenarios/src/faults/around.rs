@@ -23,6 +23,7 @@ pub(super) static ROWS: &[Row] = &[
     Row {
         words: "keep moving the leader for <duration>",
         cause: "heartbeats that come late: slow disks, starved CPUs; twice a second",
+        is_expensive: true,
         begin: |it| at_once(election_storm::begin(it)),
         ..OF_EVERYBODY
     },
@@ -54,6 +55,7 @@ pub(super) static ROWS: &[Row] = &[
     Row {
         words: "let a tool prune what is not in git for <duration>",
         cause: "Argo CD with `prune` and `selfHeal`: it knows its own by a label",
+        is_expensive: true,
         begin: |it| at_once(pruning::begin(it)),
         ..OF_EVERYBODY
     },
@@ -61,6 +63,7 @@ pub(super) static ROWS: &[Row] = &[
     Row {
         words: "multiply the traffic by <factor> for <duration>",
         cause: "a batch job, or clients that all come back at once",
+        is_expensive: true,
         is_drawn: false,
         ..OF_EVERYBODY
     },

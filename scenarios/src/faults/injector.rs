@@ -4,10 +4,11 @@
 //! Always holds: what has an end is known before it begins, and stays known until it is mended.
 //! Deliberately does not know: when faults come and go, and how any of them is done.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use chaos::fault::Victim;
 use parking_lot::Mutex;
+use simulator::determinism::Seed;
 
 use super::{Fault, Place, World};
 use crate::world::{Done, Strike, WorldFailed};
@@ -24,14 +25,24 @@ pub struct Injector {
     open: Mutex<Vec<(Fault, Arc<Strike>)>>,
     /// Until when the operator may still be blind from what has ended.
     blind_until: Mutex<Duration>,
+    /// How many faults of each kind have begun.
+    begun: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Injector {
     #[must_use]
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Arc<Self> {
         let namespace = namespace.to_owned();
-        let (open, blind_until) = Default::default();
-        Arc::new(Self { world, namespace, open, blind_until })
+        let (open, blind_until, begun) = Default::default();
+        Arc::new(Self { world, namespace, open, blind_until, begun })
+    }
+
+    /// The seed for the choices of the next fault of this kind.
+    fn next_seed(&self, fault: &Fault) -> Seed {
+        let mut begun = self.begun.lock();
+        let count = begun.entry(fault.kind()).or_default();
+        *count += 1;
+        fault.seed(self.world.seed(), *count)
     }
 
     /// Begins a fault around this cluster. `victim` is whom it hits, for those that hit a member.
@@ -49,6 +60,7 @@ impl Injector {
         let (aim, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
         let mut strike = Strike::new(&self.world, aim, victim, lasts.duration(), fault.call);
         strike.delay = fault.delay.duration();
+        strike.seed = self.next_seed(&fault);
         let strike = Arc::new(strike);
         self.open.lock().push((fault, Arc::clone(&strike)));
         let begun = (fault.row.begin)(&strike).await;

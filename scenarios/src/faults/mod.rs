@@ -15,6 +15,7 @@
 //! | [`operator`] | the operator's process: killed at a chosen write, paused, two at once |
 //! | [`api_server`] | Kubernetes' API: away, frozen, slow, refusing, lying about the past |
 //! | [`around`] | what everybody shares: DNS, the image registry, elections |
+//! | [`storage`] | stored data: a volume rolled back, a backup object that is missing or late |
 //!
 //! [`Injector`] begins and ends them; whom a fault hits and when is in `chaos::fault`.
 
@@ -24,18 +25,21 @@ mod election_storm;
 mod injector;
 mod members;
 mod nodes;
+mod older_crd;
 mod operator;
 mod other_build;
 mod pods;
 mod pruning;
+mod storage;
 
 use std::fmt;
 
 use chaos::{
-    Span,
-    fault::{Call, Nth, Target, Trigger},
+    Observation, Span,
+    fault::{Call, Damage, Nth, Target, Trigger, Victim},
 };
 use futures::future::BoxFuture;
+use simulator::determinism::Seed;
 
 pub use self::injector::Injector;
 pub(crate) use self::nodes::zones;
@@ -52,10 +56,16 @@ pub struct Row {
     pub place: Place,
     /// How many seeds of a campaign have it. What changes a whole story by itself is seldom.
     pub odds: f64,
-    /// Whether campaigns know of it at all. Each kind that they do has a part in the story of every seed.
+    /// Whether scripted scenarios and soak runs draw it. Unscripted scenarios draw every kind.
     pub is_drawn: bool,
     /// Whether data is gone for good, so that no healing brings it back. A machine takes only what is on its own disks.
     pub destroys_data: bool,
+    /// Damage that checks have to allow for once the fault has fired.
+    pub damage: Option<Damage>,
+    /// Whether every second of it costs much CPU time to simulate, so that it is drawn short.
+    pub is_expensive: bool,
+    /// Whether it can hit this victim now. A fault without a target gets the default victim.
+    pub can_hit: fn(&dyn World, &Observation, &Victim) -> bool,
     /// What else a campaign has to see it bring about, at this call of the operator, in the words of reports.
     pub meets: fn(Call) -> Option<String>,
     /// Begins it, once it is noted what ends it.
@@ -82,6 +92,9 @@ const USUAL: Row = Row {
     odds: 0.5,
     is_drawn: true,
     destroys_data: false,
+    damage: None,
+    is_expensive: false,
+    can_hit: |_, _, _| true,
     meets: |_| None,
     begin: |_| at_once(Ok(())),
 };
@@ -89,7 +102,7 @@ const USUAL: Row = Row {
 /// Every kind of fault.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     let all = [pods::ROWS, members::ROWS, nodes::ROWS, operator::ROWS, api_server::ROWS];
-    all.into_iter().chain([around::ROWS]).flatten()
+    all.into_iter().chain([around::ROWS, storage::ROWS]).flatten()
 }
 
 /// The answer of a row that needs no time.
@@ -206,6 +219,11 @@ impl Fault {
         self.row.has("<factor>").then_some(self.factor)
     }
 
+    /// By how much it delays something, if its sentence says so.
+    pub(crate) fn delay(&self) -> Option<Span> {
+        self.row.has("<delay>").then_some(self.delay)
+    }
+
     /// Whether it is of the same kind, and as strong.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
@@ -240,6 +258,20 @@ impl Fault {
     #[must_use]
     pub fn at(self, nth: u32, call: Call) -> Self {
         Self { call: self.call().map_or(self.call, |_| (nth, call)), ..self }
+    }
+
+    /// Whether it chooses what it hits when it fires. If there is nothing yet, an announced fault
+    /// of this kind waits, and an immediate one is reported as untested; neither fails the run.
+    #[must_use]
+    pub fn chooses_its_victim(&self) -> bool {
+        self.target().is_some_and(Target::accepts_any)
+            || self.row.damage == Some(Damage::StoreObject)
+    }
+
+    /// The seed for the choices of the `nth` fault of this kind in a run. It depends neither on the
+    /// time nor on other kinds, so most steps of shrinking leave the choices as they were.
+    pub(crate) fn seed(&self, run: Seed, nth: u64) -> Seed {
+        run.derive("faults").derive(&self.kind()).derive(&nth.to_string())
     }
 
     /// Whether the operator cannot work as it should for as long as it lasts.

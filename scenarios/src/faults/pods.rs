@@ -3,6 +3,7 @@
 //! Always holds: each happens once; what follows is up to Kubernetes and the operator. A pod is deleted by its UID; one
 //! that is gone already is no error.
 
+use chaos::fault::Damage;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api, Client, Error,
@@ -82,13 +83,17 @@ pub(super) static ROWS: &[Row] = &[
         begin: |it| Box::pin(damage(it, Disk::corrupt)),
         ..USUAL
     },
-    // Something that nobody reads is not what was written, and the process goes on. Members compare their data after an
-    // hour at the earliest, when a drawn story is over.
+    // Something that nobody reads is not what was written, and the process goes on. By default, members compare their
+    // data after an hour at the earliest, when a scripted scenario is over.
     Row {
         words: "flip a bit in the database of <member>",
         cause: "a page of memory or of the disk that changes without anybody writing it",
         odds: 0.0,
         destroys_data: true,
+        damage: Some(Damage::Database),
+        can_hit: |world, _, victim| {
+            world.pods().is_none_or(|pods| pods.runtime.glance(&victim.uid).is_some())
+        },
         begin: |it| at_once(flip_a_bit(it)),
         ..USUAL
     },

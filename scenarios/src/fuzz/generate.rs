@@ -162,7 +162,7 @@ fn surroundings(seed: Seed, theme: &Theme) -> Surroundings {
     let places = Places { volumes, control_plane };
     let installed =
         Installed { mesh: random.random_bool(MESHED), owned_pods_only: random.random_bool(OWNED) };
-    Surroundings { places, installed, own: vec![] }
+    Surroundings { places, installed, own: vec![], environment: Default::default() }
 }
 
 #[cfg(test)]

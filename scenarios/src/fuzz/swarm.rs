@@ -6,15 +6,19 @@
 //! testing", ISSTA 2012).
 //! Deliberately does not know: what the cluster does meanwhile, and what a fair schedule is.
 
+pub(crate) mod environment;
+mod unscripted;
+
 use std::time::Duration;
 
 use chaos::{
     Span,
-    fault::{Call, Situation, Target, Trigger},
+    fault::{Call, Role, Situation, Target, Trigger},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
+use self::unscripted::UnscriptedFaults;
 use crate::faults::{Fault, ScheduledFault};
 
 /// The longest that a drawn fault lasts.
@@ -27,6 +31,7 @@ pub struct Swarm {
     allowed: Vec<Fault>,
     /// Those of them that this seed draws from.
     kinds: Vec<Fault>,
+    unscripted: UnscriptedFaults,
 }
 
 impl Swarm {
@@ -41,7 +46,17 @@ impl Swarm {
         if kinds.is_empty() {
             kinds.extend(of.choose(&mut random));
         }
-        Self { random, allowed, kinds }
+        let unscripted = UnscriptedFaults::new(seed, &allowed);
+        Self { random, allowed, kinds, unscripted }
+    }
+
+    /// The next fault for an unscripted scenario; `None` when there are no kinds to draw from.
+    ///
+    /// It draws from all kinds that were passed to [`Swarm::new`], including those that are not
+    /// [`is_drawn`](crate::faults::Row::is_drawn). Its targets fit any cluster size, and it lasts
+    /// up to 15 minutes.
+    pub(crate) fn fault(&mut self) -> Option<Fault> {
+        self.unscripted.draw()
     }
 
     /// The kind with this name, unless the user has left it out.
@@ -54,7 +69,7 @@ impl Swarm {
     pub fn strike(&mut self, within: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
         let target = self.target();
-        let lasts = self.span(Duration::from_millis(500), LONGEST)?;
+        let lasts = log_uniform(&mut self.random, Duration::from_millis(500), LONGEST)?;
         let mut fault = kind.hitting(target).lasting(lasts);
         if fault.call().is_some() {
             let (_, call) = *Call::ALL.choose(&mut self.random)?;
@@ -69,7 +84,7 @@ impl Swarm {
             let (_, situation) = *Situation::ALL.choose(&mut self.random)?;
             Trigger::When(situation)
         } else {
-            Trigger::In(self.span(Duration::from_millis(1), within)?)
+            Trigger::In(log_uniform(&mut self.random, Duration::from_millis(1), within)?)
         };
         Some(ScheduledFault { trigger, fault })
     }
@@ -77,27 +92,29 @@ impl Swarm {
     fn target(&mut self) -> Target {
         match self.random.random_range(0..6) {
             0 | 1 => Target::Leader,
-            2 => Target::Follower,
-            3 => Target::Learner,
-            _ => Target::Ordinal(self.random.random_range(0..5)),
+            2 => Target::OrAny(Role::Follower),
+            3 => Target::OrAny(Role::Learner),
+            // Every cluster has a member 0, and it is special to the operator.
+            _ if self.random.random_range(0..5_u32) == 0 => Target::Ordinal(0),
+            _ => Target::Any,
         }
     }
+}
 
-    /// Evenly spread over the orders of magnitude: short ones matter as much as long ones.
-    fn span(&mut self, shortest: Duration, longest: Duration) -> Option<Span> {
-        let ratio = longest.as_secs_f64().max(0.002) / shortest.as_secs_f64();
-        let power: f64 = self.random.random_range(0.0..1.0);
-        let millis = shortest.as_millis() as f64 * ratio.max(1.0).powf(power);
-        let millis = millis as u64;
-        // Two digits are as good as five, and are easier to read.
-        let coarse = match millis {
-            0..=99 => millis.max(1),
-            100..=999 => millis / 10 * 10,
-            1_000..=9_999 => millis / 100 * 100,
-            _ => millis / 1_000 * 1_000,
-        };
-        Span::from_millis(coarse)
-    }
+/// Evenly spread over the orders of magnitude: short ones matter as much as long ones.
+fn log_uniform(random: &mut SmallRng, shortest: Duration, longest: Duration) -> Option<Span> {
+    let ratio = longest.as_secs_f64().max(0.002) / shortest.as_secs_f64();
+    let power: f64 = random.random_range(0.0..1.0);
+    let millis = shortest.as_millis() as f64 * ratio.max(1.0).powf(power);
+    let millis = millis as u64;
+    // Two digits are as good as five, and are easier to read.
+    let coarse = match millis {
+        0..=99 => millis.max(1),
+        100..=999 => millis / 10 * 10,
+        1_000..=9_999 => millis / 100 * 100,
+        _ => millis / 1_000 * 1_000,
+    };
+    Span::from_millis(coarse)
 }
 
 #[cfg(test)]

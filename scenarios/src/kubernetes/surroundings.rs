@@ -35,6 +35,11 @@ pub(crate) async fn check(kube: &Client, wanted: &Surroundings) -> Result<(), Ca
             "the world `kube` cannot do this: {what}: what others have installed stays as it is"
         )));
     }
+    if let Some(setting) = wanted.environment.settings().next() {
+        return Err(CannotBegin(format!(
+            "the world `kube` cannot do this: {setting}: use the world `sim`, or remove the line"
+        )));
+    }
     let places = wanted.places;
     if places == Places::default() {
         return Ok(());

@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use chaos::fault::{Circumstance, Target, Trigger, Victim};
+use chaos::{
+    Observation,
+    fault::{Circumstance, Target, Trigger, Victim},
+};
 
 use super::{LOOK_EVERY, Run, Stopped, schedule::Lasting};
 use crate::{
@@ -19,7 +22,7 @@ use crate::{
     run::About,
     scenario::Cluster,
     user::User,
-    world::WorldFailed,
+    world::{World, WorldFailed},
 };
 
 /// Time between two questions to an API server that is away.
@@ -126,7 +129,14 @@ impl Run<'_> {
     }
 
     async fn begin(&mut self, fault: Fault, must: bool) -> Result<(), Stopped> {
-        let Some(target) = fault.target() else { return self.hit(fault, None, must).await };
+        let Some(target) = fault.target() else {
+            let (world, nothing) = (&*self.user.world, Observation::default());
+            let look = self.last.as_ref().unwrap_or(&nothing);
+            if !(fault.row().can_hit)(world, look, &Victim::default()) {
+                return self.nobody(fault, must);
+            }
+            return self.hit(fault, None, must).await;
+        };
         let victims = self.victims(&fault, target).await?;
         if victims.is_empty() {
             return self.nobody(fault, must);
@@ -146,6 +156,7 @@ impl Run<'_> {
         let whom = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
         self.note(format!("fault: {fault}{whom}"));
         let now = self.user.elapsed();
+        self.faults.count_firing(&fault);
         if self.faults.prolong(&fault, victim.as_ref(), now) {
             return Ok(());
         }
@@ -176,10 +187,17 @@ impl Run<'_> {
             _ => BTreeMap::new(),
         };
         let Some(look) = &self.last else { return Ok(Vec::new()) };
-        let mut victims = match fault.peer() {
-            Some(peer) => target.find_link(peer, look).into_iter().collect(),
+        let world = &*self.user.world;
+        let choice = fault.seed(world.seed(), self.faults.fired(fault)).derive("victim").0;
+        let can_hit = |victim: &Victim| can_hit(fault, world, look, victim);
+        let mut victims: Vec<Victim> = match fault.peer() {
+            Some(peer) => target.choose_link(peer, look, choice).into_iter().collect(),
+            None if target.accepts_any() && !target.is_group() => {
+                target.ranked(look, choice).into_iter().find(can_hit).into_iter().collect()
+            }
             None => target.find_all(look, &zones),
         };
+        victims.retain(can_hit);
         if fault.row().place == Place::Node {
             // A machine is hit once, however many of them it has.
             let mut nodes = BTreeSet::new();
@@ -199,15 +217,22 @@ impl Run<'_> {
         if fault.row().destroys_data {
             self.destroyed = Some(self.user.elapsed());
         }
+        if let Some(damage) = fault.row().damage {
+            self.watch.allow_for(damage);
+        }
     }
 
     fn nobody(&mut self, fault: Fault, must: bool) -> Result<(), Stopped> {
+        if fault.chooses_its_victim() && !must {
+            self.faults.postpone(fault);
+            return Ok(());
+        }
         let pods = self.last.iter().flat_map(|look| look.all_pods());
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "nobody".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found nobody to hit: there is {there}");
         self.note(format!("fault: {reason}"));
-        if must {
+        if must && !fault.chooses_its_victim() {
             let verdict = Verdict::Crash;
             return Err(Stopped { verdict, reason });
         }
@@ -235,4 +260,16 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether the fault can hit this member. A fault that may choose passes over members on which it
+/// would have no effect.
+fn can_hit(fault: &Fault, world: &dyn World, look: &Observation, victim: &Victim) -> bool {
+    let row = fault.row();
+    let has_effect = if row.place == Place::Node || row.destroys_data {
+        !victim.node.is_empty()
+    } else {
+        look.pods.iter().any(|pod| pod.uid == victim.uid && pod.running)
+    };
+    (has_effect || !fault.chooses_its_victim()) && (row.can_hit)(world, look, victim)
 }

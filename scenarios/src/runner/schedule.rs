@@ -3,7 +3,7 @@
 //! Owns: the faults of a run that are announced and those that last.
 //! Always holds: what is wrong already only stays so for longer; it has one end.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     Observation,
@@ -21,6 +21,8 @@ pub struct FaultSchedule {
     last_end: Option<Duration>,
     /// The same of those that hit a member.
     last_end_for_members: Option<Duration>,
+    /// How often each kind of fault has fired.
+    fired: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +31,8 @@ enum Due {
     /// It has come, and goes on for as long as nobody calls it off.
     Again(Duration),
     When(Situation),
+    /// It found nothing to hit, and tries again after every observation.
+    Postponed,
 }
 
 impl Due {
@@ -36,6 +40,7 @@ impl Due {
         match self {
             Self::At(at) | Self::Again(at) => at <= now,
             Self::When(situation) => look.is_some_and(|look| situation.is_seen(look)),
+            Self::Postponed => true,
         }
     }
 }
@@ -63,12 +68,31 @@ impl FaultSchedule {
         self.announced.push((due, scheduled));
     }
 
+    /// Keeps a fault that found nothing to hit, until it does or is cancelled.
+    pub fn postpone(&mut self, fault: Fault) {
+        let scheduled = ScheduledFault { trigger: Trigger::Now, fault };
+        if !self.announced.iter().any(|(_, known)| *known == scheduled) {
+            self.announced.push((Due::Postponed, scheduled));
+        }
+    }
+
+    /// Records that a fault has fired.
+    pub fn count_firing(&mut self, fault: &Fault) {
+        *self.fired.entry(fault.kind()).or_default() += 1;
+    }
+
+    /// How often faults of this kind have fired.
+    #[must_use]
+    pub fn fired(&self, fault: &Fault) -> u64 {
+        self.fired.get(&fault.kind()).copied().unwrap_or_default()
+    }
+
     /// When the next thing is due, if it is known.
     #[must_use]
     pub fn next(&self) -> Option<Duration> {
         let comes = self.announced.iter().filter_map(|(due, _)| match due {
             Due::At(at) | Due::Again(at) => Some(*at),
-            Due::When(_) => None,
+            Due::When(_) | Due::Postponed => None,
         });
         comes.chain(self.next_end()).min()
     }

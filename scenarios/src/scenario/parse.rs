@@ -168,6 +168,12 @@ impl<'a> Reader<'a> {
             Statement::ControlPlane => self.surroundings.places.control_plane = true,
             Statement::Mesh => self.surroundings.installed.mesh = true,
             Statement::OwnedPodsOnly => self.surroundings.installed.owned_pods_only = true,
+            Statement::Environment(setting) => {
+                if let Some(earlier) = self.surroundings.environment.set(setting) {
+                    let message = format!("an earlier line says `{earlier}`: remove one of them");
+                    self.diagnostics.push(line.whole(message));
+                }
+            }
             // Of what is done only objects of the user's own may stand there.
             Statement::Do(Action::User(deed)) if self.place == Place::Heading => {
                 let Some(own) = deed.own() else { return };

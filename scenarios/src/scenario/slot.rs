@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use chaos::fault::{Call, Nth, Target};
+use chaos::fault::{Call, Nth, Role, Target};
 
 use super::{Condition, EtcdVersion, MAX_SIZE, Span, own, version, words::Word};
 use crate::faults::Fault;
@@ -68,6 +68,7 @@ pub(super) fn width(slot: &str, words: &[Word]) -> usize {
         _ => false,
     };
     match slot {
+        "member" | "peer" if has_fallback(words) => 2 + FALLBACK.len(),
         "member" | "peer" if words.first().is_none_or(|it| in_one_word(it).is_none()) => 2,
         "duration" | "delay" if is_apart() => 2,
         _ => 1,
@@ -99,6 +100,7 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
         "gibibytes" => number(text, 1, 1024),
         "times" => number(text, 1, 10_000),
         "factor" => number(text, 2, 100),
+        "nodes" => number(text, 2, MAX_SIZE),
         "duration" | "delay" => {
             let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
             texts.concat().parse().map(Value::Span)
@@ -146,7 +148,23 @@ fn in_one_word(word: &Word) -> Option<Target> {
     }
 }
 
+/// The words after a role that let a fault hit another member if none has the role.
+const FALLBACK: [&str; 3] = ["or", "any", "member"];
+
+fn has_fallback(words: &[Word]) -> bool {
+    let after_role = words.get(2..2 + FALLBACK.len()).unwrap_or_default();
+    after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(FALLBACK)
+}
+
 fn member(words: &[Word]) -> Result<Value, String> {
+    if has_fallback(words) {
+        let preferred = member(&words[..2])?;
+        let role = Role::ALL.into_iter().find(|role| Value::Member(role.target()) == preferred);
+        return role.map(|role| Value::Member(Target::OrAny(role))).ok_or_else(|| {
+            "`or any member` follows `the leader`, `a follower`, `a learner` or `a majority`"
+                .to_owned()
+        });
+    }
     if let Some(target) = words.first().and_then(in_one_word) {
         return Ok(Value::Member(target));
     }
@@ -159,6 +177,7 @@ fn member(words: &[Word]) -> Result<Value, String> {
         ["a", "majority"] => Target::Majority,
         ["a", "zone"] => Target::Zone,
         ["all", "members"] => Target::All,
+        ["any", "member"] => Target::Any,
         [count, "followers"] => match number(count, 2, MAX_SIZE - 1)? {
             Value::Number(count) => Target::Followers(count),
             _ => return Err(format!("`{count}` is not a number")),
@@ -204,13 +223,14 @@ pub(super) fn describe(slot: &str) -> &'static str {
         "duration" | "delay" => "a duration",
         "times" => "a number of times",
         "factor" => "a factor",
+        "nodes" => "a number of nodes",
         "version" => "a version of etcd",
         "name" => "a name",
         "title" => "a title",
         "member" => {
-            "`the leader`, `a follower`, `a learner`, `member N`, `N followers`, `a majority`, `a zone` or `all members`"
+            "`the leader`, `a follower`, `a learner`, `member N`, `any member`, `N followers`, `a majority`, `a zone` or `all members`"
         }
-        "peer" => "`the leader`, `a follower`, `a learner` or `member N`",
+        "peer" => "`the leader`, `a follower`, `a learner`, `member N` or `any member`",
         "nth" => "`next`, `2nd`, `3rd` or the like",
         "call" => "a call of the operator",
         "fault" => "what goes wrong",

@@ -11,7 +11,7 @@ use simulator::kubernetes::{
     control_plane::{Places, Reach},
 };
 
-use super::Own;
+use super::{Environment, Own};
 
 /// The surroundings of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct Surroundings {
     pub installed: Installed,
     /// Objects of the user's own that are there before the cluster.
     pub own: Vec<Own>,
+    /// The speed, size and configuration of the infrastructure.
+    pub environment: Environment,
 }
 
 /// The words for where volumes are; none where every node reaches them.
@@ -59,6 +61,9 @@ impl fmt::Display for Surroundings {
         }
         for words in installed(self.installed) {
             writeln!(f, "{words}")?;
+        }
+        for setting in self.environment.settings() {
+            writeln!(f, "{setting}")?;
         }
         self.own.iter().try_for_each(|own| writeln!(f, "a {own} exists"))
     }

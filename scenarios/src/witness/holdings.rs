@@ -18,7 +18,10 @@ use simulator::{
     world::World,
 };
 
-use crate::adapter::{Adapter, kind_of};
+use crate::{
+    adapter::{Adapter, kind_of},
+    world::NAMESPACE,
+};
 
 /// The objects of one cluster.
 pub(super) struct Objects {
@@ -154,10 +157,13 @@ impl Objects {
     }
 
     fn look_at_volumes(&self, pods: &SimRuntime) -> Vec<Volume> {
+        // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
+        let has_alarm = self.pods.iter().any(|pod| pods.has_corrupt_alarm(NAMESPACE, name(pod)));
+        let as_known = |disk: Disk| if has_alarm { disk } else { disk.without_bit_flips() };
         let disks: Vec<(&Value, Disk)> = self
             .volumes
             .iter()
-            .filter_map(|volume| Some((&**volume, pods.disk(name(volume))?)))
+            .filter_map(|volume| Some((&**volume, as_known(pods.disk(name(volume))?))))
             .collect();
         let others_with = |claim: &str, contents: &Contents| {
             let others = disks.iter().filter(|(volume, _)| claim_of(volume) != claim);
@@ -166,7 +172,9 @@ impl Objects {
         };
         let look = |(volume, disk): &(&Value, Disk)| {
             let claim = claim_of(volume);
-            let data = disk.contents().into_iter().map(|contents| Data {
+            // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
+            let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
+            let data = copies.map(|contents| Data {
                 member: contents.member,
                 committed: contents.committed.index,
                 also_on: others_with(claim, &contents),

@@ -7,8 +7,10 @@
 mod calls;
 mod pods;
 mod store;
+mod store_objects;
 mod strike;
 mod under_test;
+mod volume_snapshots;
 mod wire;
 
 use std::{sync::Arc, time::Duration};
@@ -18,12 +20,13 @@ use chaos::{Violation, destructive_call::DestructiveCall};
 use etcd_client::Client;
 use operator::tls::TlsClient;
 use simulator::{
-    clock::Clock, etcd::Glance, kubernetes::kubelet::Power, net::BoxFuture,
+    clock::Clock, determinism::Seed, etcd::Glance, kubernetes::kubelet::Power, net::BoxFuture,
     world::World as Kubernetes,
 };
 
 use crate::adapter::Adapter;
 
+pub(crate) use self::store_objects::StoreObject;
 pub use self::{
     calls::Calls,
     pods::SimPods,
@@ -52,6 +55,12 @@ pub trait World: Send + Sync {
     fn name(&self) -> &'static str;
 
     fn clock(&self) -> Clock;
+
+    /// The seed from which faults choose what they hit. A world without a seed of its own makes the
+    /// same choices in every run.
+    fn seed(&self) -> Seed {
+        Seed(0)
+    }
 
     /// A client of the API server, as the user.
     fn kube(&self) -> kube::Client;

@@ -2,6 +2,9 @@
 //!
 //! Always holds: nobody is told what is done to them; Kubernetes and the operator find out as they would.
 
+use std::{io, sync::Arc};
+
+use bytes::Bytes;
 use chaos::fault::Victim;
 use serde_json::Value;
 use simulator::{
@@ -9,10 +12,16 @@ use simulator::{
     kubernetes::api::resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
     net::SimNet,
     runtime::SimRuntime,
+    s3::S3,
     world::{SimWorld, World as Kubernetes},
 };
 
-use super::{NAMESPACE, store::Trouble};
+use super::{NAMESPACE, store::Trouble, volume_snapshots::VolumeSnapshots};
+
+/// Backup pods reach the simulated S3 at `http://s3.test:9000`, with any credentials.
+const S3_HOST: &str = "s3.test";
+const S3_PORT: u16 = 9000;
+const BUCKET: &str = "backups";
 
 /// The pods of a simulated world.
 pub struct SimPods {
@@ -20,7 +29,9 @@ pub struct SimPods {
     pub net: SimNet,
     /// What is wrong with the store of backups.
     pub store: Trouble,
-    world: Kubernetes,
+    pub(super) world: Kubernetes,
+    pub(super) s3: S3,
+    pub(super) snapshots: VolumeSnapshots,
 }
 
 impl SimPods {
@@ -29,23 +40,46 @@ impl SimPods {
     pub fn of(sim: &SimWorld, net: SimNet) -> Self {
         let store = Trouble::default();
         sim.put_between_folders(store.between());
-        Self { runtime: sim.pods.clone(), net, store, world: sim.world.clone() }
+        let s3 = S3::new(BUCKET, *sim.world.clock()).under(Arc::new(store.clone()));
+        let (runtime, world) = (sim.pods.clone(), sim.world.clone());
+        Self { runtime, net, store, world, s3, snapshots: VolumeSnapshots::default() }
+    }
+
+    /// Starts the simulated S3 server on a host of its own.
+    pub(crate) async fn start_s3(&self) -> io::Result<()> {
+        let net = self.world.net();
+        let host = net.add_host("s3")?;
+        let listener = net.bind(host, S3_PORT).await?;
+        net.spawn(host, Box::pin(self.s3.clone().serve(listener)));
+        self.world.names().set(S3_HOST, net.ip(host));
+        Ok(())
+    }
+
+    /// The key and content of every object that the simulated S3 bucket has now.
+    pub(crate) fn bucket_objects(&self) -> Vec<(String, Bytes)> {
+        let bucket = self.s3.bucket();
+        bucket.objects().map(|(key, content)| (key.to_owned(), content.clone())).collect()
     }
 
     /// The disks behind the pod's claims.
     #[must_use]
     pub fn disks(&self, of: &Victim) -> Vec<Disk> {
-        let volumes = self.world.with_api(|api| {
-            let pod = api.get(&PODS, NAMESPACE, &of.pod);
-            let volumes = pod.and_then(|pod| pod.pointer("/spec/volumes").cloned());
-            let volumes = volumes.as_ref().and_then(Value::as_array).cloned();
-            let claims = volumes.unwrap_or_default().into_iter().filter_map(|volume| {
-                let name = volume.pointer("/persistentVolumeClaim/claimName")?.as_str()?.to_owned();
-                let claim = api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, &name)?;
-                Some(claim.pointer("/spec/volumeName")?.as_str()?.to_owned())
-            });
-            claims.collect::<Vec<String>>()
-        });
+        let volumes = volumes_of(&self.world, &of.pod);
         volumes.iter().filter_map(|volume| self.runtime.disk(volume)).collect()
     }
+}
+
+/// The names of the PersistentVolumes behind a pod's claims.
+pub(super) fn volumes_of(world: &Kubernetes, pod: &str) -> Vec<String> {
+    world.with_api(|api| {
+        let pod = api.get(&PODS, NAMESPACE, pod);
+        let volumes = pod.and_then(|pod| pod.pointer("/spec/volumes").cloned());
+        let volumes = volumes.as_ref().and_then(Value::as_array).cloned();
+        let claims = volumes.unwrap_or_default().into_iter().filter_map(|volume| {
+            let name = volume.pointer("/persistentVolumeClaim/claimName")?.as_str()?.to_owned();
+            let claim = api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, &name)?;
+            Some(claim.pointer("/spec/volumeName")?.as_str()?.to_owned())
+        });
+        claims.collect()
+    })
 }

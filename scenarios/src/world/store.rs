@@ -20,14 +20,18 @@ use object_store::{
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, path::Path,
 };
 use operator::agent::STORE_MOUNT;
-use simulator::world::InPlaceOf;
+use parking_lot::Mutex;
+use simulator::{s3, world::InPlaceOf};
 use tokio::time::sleep;
 
 /// Time that a snapshot is on its way for, if the way is slow.
 const ON_ITS_WAY: Duration = Duration::from_secs(70);
 
-/// How the names of snapshots end.
-const SNAPSHOT: &str = ".db";
+/// How the names of snapshots end: plain, compressed, encrypted, or both.
+const SNAPSHOTS: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
+
+/// A manifest or a log file is transferred this many times faster than a snapshot.
+const SMALL_FILE_SPEEDUP: u32 = 100;
 
 /// What is wrong with the store; a clone is about the same one.
 #[derive(Clone, Debug, Default)]
@@ -36,6 +40,8 @@ pub struct Trouble {
     pub away: Arc<AtomicBool>,
     /// Each snapshot is on its way to or from it for more than a minute.
     pub slow: Arc<AtomicBool>,
+    /// How long the transfer of a snapshot takes without a fault.
+    snapshot_time: Arc<Mutex<Duration>>,
 }
 
 impl Trouble {
@@ -50,6 +56,22 @@ impl Trouble {
         })
     }
 
+    /// Sets how long the transfer of a snapshot takes without a fault.
+    pub(crate) fn set_snapshot_time(&self, time: Duration) {
+        *self.snapshot_time.lock() = time;
+    }
+
+    fn transfer_time(&self, file: &str) -> Duration {
+        let usual = *self.snapshot_time.lock();
+        if !SNAPSHOTS.iter().any(|ending| file.ends_with(ending)) {
+            usual / SMALL_FILE_SPEEDUP
+        } else if self.slow.load(Relaxed) {
+            usual.max(ON_ITS_WAY)
+        } else {
+            usual
+        }
+    }
+
     fn check(&self) -> Result<()> {
         if !self.away.load(Relaxed) {
             return Ok(());
@@ -61,10 +83,22 @@ impl Trouble {
     /// Lets the time pass that a file is on its way for.
     async fn pass(&self, file: &Path) -> Result<()> {
         self.check()?;
-        if self.slow.load(Relaxed) && file.as_ref().ends_with(SNAPSHOT) {
-            sleep(ON_ITS_WAY).await;
+        let time = self.transfer_time(file.as_ref());
+        if !time.is_zero() {
+            sleep(time).await;
         }
         self.check()
+    }
+}
+
+impl s3::Conditions for Trouble {
+    fn delay(&self, method: &str, path: &str) -> Duration {
+        let transfers = matches!(method, "GET" | "PUT") && !self.away.load(Relaxed);
+        if transfers { self.transfer_time(path) } else { Duration::ZERO }
+    }
+
+    fn trouble(&self) -> s3::Trouble {
+        if self.away.load(Relaxed) { s3::Trouble::Unavailable } else { s3::Trouble::None }
     }
 }
 
@@ -167,5 +201,20 @@ mod tests {
         assert!(put("c.json").await.is_err());
         trouble.away.store(false, Relaxed);
         assert!(put("c.json").await.is_ok());
+    }
+
+    #[test]
+    fn the_bucket_has_the_same_speed_and_faults() {
+        use s3::Conditions;
+        let trouble = Trouble::default();
+        trouble.set_snapshot_time(Duration::from_secs(10));
+        assert_eq!(trouble.delay("PUT", "/backups/a.db.zst"), Duration::from_secs(10));
+        assert_eq!(trouble.delay("GET", "/backups/a.json"), Duration::from_millis(100));
+        assert_eq!(trouble.delay("HEAD", "/backups/a.db"), Duration::ZERO);
+        trouble.slow.store(true, Relaxed);
+        assert_eq!(trouble.delay("GET", "/backups/a.db"), ON_ITS_WAY);
+        assert_eq!(trouble.trouble(), s3::Trouble::None);
+        trouble.away.store(true, Relaxed);
+        assert_eq!(trouble.trouble(), s3::Trouble::Unavailable);
     }
 }

@@ -7,7 +7,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use chaos::fault::{Call, Victim};
 use parking_lot::Mutex;
-use simulator::{net::BoxFuture, world::World as Kubernetes};
+use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 
 use super::{Done, OperatorWire, SimPods, World, WorldFailed, lacks};
 
@@ -24,6 +24,8 @@ pub struct Strike {
     pub delay: Duration,
     /// The operator's call that it waits for.
     pub call: (u32, Call),
+    /// The source of its random choices.
+    pub seed: Seed,
     ends: Mutex<Vec<End>>,
 }
 
@@ -46,6 +48,7 @@ impl Strike {
             lasts,
             delay: Duration::ZERO,
             call,
+            seed: world.seed(),
             ends: Mutex::default(),
         }
     }

@@ -13,6 +13,11 @@ pub const COMES_BACK: Duration = Duration::from_secs(1);
 pub trait UnderTest: Send + Sync {
     fn host(&self) -> HostId;
 
+    /// The hosts of all its replicas.
+    fn hosts(&self) -> Vec<HostId> {
+        vec![self.host()]
+    }
+
     /// Its calls, over all its lives.
     fn counter(&self) -> &Counter;
 

@@ -6,12 +6,14 @@
 //! Each world has a file that puts it together ([`sim`], `serve`, `process`, `kube`). What it can do is in `simulated` for all
 //! whose Kubernetes is simulated, and in `kube/world`.
 
+mod environment;
 #[cfg(target_os = "linux")]
 mod foreign;
 mod kube;
 mod ours;
 #[cfg(target_os = "linux")]
 mod process;
+mod replicas;
 #[cfg(target_os = "linux")]
 mod serve;
 pub mod sim;

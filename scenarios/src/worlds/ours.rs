@@ -13,9 +13,10 @@ use simulator::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::simulated::Started;
+use super::{replicas, simulated::Started};
 use crate::{
-    planted::{How, Plant, habit},
+    planted::{How, habit},
+    run::Request,
     world::{COMES_BACK, CannotBegin, NAMESPACE, UnderTest},
 };
 
@@ -27,21 +28,26 @@ struct Ours {
     _tasks: JoinSet<()>,
 }
 
-pub(super) fn start(
-    world: &World,
-    planted: Option<&'static Plant>,
-    wire: Arc<dyn Wire>,
-) -> Started {
+pub(super) fn start(world: &World, request: &Request, wire: Arc<dyn Wire>) -> Started {
     world.install_crd().map_err(|why| CannotBegin(format!("failed to install the CRD: {why}")))?;
+    if request.scenario.surroundings.environment.two_operators {
+        return replicas::start(world, request, wire);
+    }
     let operator = world.start_operator_on(operator_options(), Some(wire));
     let operator =
         operator.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
-    let (mut tasks, stays_away) = (JoinSet::new(), Arc::default());
-    if let Some(How::Besides(slips)) = planted.map(|plant| plant.how) {
-        tasks.spawn(habit::live(slips, world.clone(), operator.clone(), NAMESPACE));
-    }
+    let (mut tasks, stays_away) = (planted_tasks(world, request, &operator), Arc::default());
     tasks.spawn(bring_back(operator.clone(), Arc::clone(&stays_away)));
     Ok(Arc::new(Ours { operator, net: Arc::clone(world.net()), stays_away, _tasks: tasks }))
+}
+
+/// Starts the task of a planted bug that acts beside the operator, if the request has one.
+pub(super) fn planted_tasks(world: &World, request: &Request, operator: &Operator) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    if let Some(How::Besides(slips)) = request.planted.map(|plant| plant.how) {
+        tasks.spawn(habit::live(slips, world.clone(), operator.clone(), NAMESPACE));
+    }
+    tasks
 }
 
 async fn bring_back(operator: Operator, stays_away: Arc<AtomicBool>) {

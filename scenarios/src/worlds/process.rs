@@ -15,7 +15,12 @@ use simulator::{
     world::{Platform, RuntimeContext, World, WorldOptions},
 };
 
-use super::{foreign::Foreign, ours, simulated, simulated_pods::Pods};
+use super::{
+    environment::{check_real_time, world_options},
+    foreign::Foreign,
+    ours, simulated,
+    simulated_pods::Pods,
+};
 use crate::{
     process::{Enclosure, EtcdBinary, Faults, ProcessRuntime, own_addresses},
     run::{Ran, Request, Tell},
@@ -34,7 +39,9 @@ pub fn run(
     request: &Request,
     tell: Tell<'_>,
 ) -> Result<Ran, CannotBegin> {
-    if request.scenario.surroundings.installed.mesh {
+    let surroundings = &request.scenario.surroundings;
+    check_real_time("process", &surroundings.environment, foreign.is_none())?;
+    if surroundings.installed.mesh {
         let what = format!("the world `process` cannot do this: {MESH}");
         return Err(CannotBegin(what));
     }
@@ -42,16 +49,13 @@ pub fn run(
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(cannot)?;
     runtime.block_on(async {
-        let options = WorldOptions {
-            places: request.scenario.surroundings.places,
-            ..WorldOptions::new(Seed(request.seed))
-        };
+        let options = world_options(surroundings, Seed(request.seed));
         let started = ProcessWorld::start(enclosure, program, options).await;
         let started = started.map_err(cannot)?;
         let pods = Pods::Processes(started.faults);
         let start = async |wire| match foreign {
             Some(foreign) => foreign.start(&started.world, wire).await,
-            None => ours::start(&started.world, request.planted, wire),
+            None => ours::start(&started.world, request, wire),
         };
         simulated::run(&started.world, pods, start, request, tell).await
     })

@@ -4,14 +4,14 @@
 
 use std::io;
 
-use simulator::{
-    determinism::Simulation,
-    net::in_real_time,
-    runtime::StandIn,
-    world::{SimWorld, WorldOptions},
-};
+use simulator::{determinism::Simulation, net::in_real_time, runtime::StandIn, world::SimWorld};
 
-use super::{foreign::Foreign, simulated, simulated_pods::Pods};
+use super::{
+    environment::{check_real_time, world_options},
+    foreign::Foreign,
+    simulated,
+    simulated_pods::Pods,
+};
 use crate::{
     adapter::Image,
     process::Enclosure,
@@ -25,12 +25,11 @@ pub(super) fn run(
     request: &Request,
     tell: Tell<'_>,
 ) -> Result<Ran, CannotBegin> {
+    let surroundings = &request.scenario.surroundings;
+    check_real_time("serve", &surroundings.environment, false)?;
     let cannot = |error: io::Error| CannotBegin(format!("failed to start the world: {error}"));
     let body = async |simulation: Simulation| {
-        let options = WorldOptions {
-            places: request.scenario.surroundings.places,
-            ..WorldOptions::new(simulation.seed.derive("world"))
-        };
+        let options = world_options(surroundings, simulation.seed.derive("world"));
         let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(cannot)?;
         for (image, does) in &foreign.adapter.images {
             let busybox = foreign.busybox.as_ref().filter(|_| *does == Image::Busybox);

@@ -4,11 +4,15 @@
 //! Always holds: the same scenario, seed and build give the same trace.
 
 use simulator::{
-    determinism::{Simulation, simulate},
-    world::{SimWorld, WorldOptions},
+    determinism::{Simulation, SimulationOptions, simulate_with},
+    world::SimWorld,
 };
 
-use super::{ours, simulated, simulated_pods::Pods};
+use super::{
+    environment::{latency, world_options},
+    ours, simulated,
+    simulated_pods::Pods,
+};
 use crate::{
     planted::How,
     report::Effort,
@@ -21,19 +25,25 @@ use crate::{
 /// # Errors
 /// When the run would not be deterministic, or the world cannot start.
 pub fn run(request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
+    let surroundings = &request.scenario.surroundings;
+    let mut options = SimulationOptions::new(request.seed);
+    options.net.latency = latency(&surroundings.environment);
     let body = async |simulation: Simulation| {
-        let options = WorldOptions {
-            places: request.scenario.surroundings.places,
-            ..WorldOptions::new(simulation.seed.derive("world"))
-        };
+        let options = world_options(surroundings, simulation.seed.derive("world"));
         let world = SimWorld::start(&simulation, options, Vec::new())
             .await
             .map_err(|error| CannotBegin(format!("failed to start the world: {error}")))?;
         if let Some(How::Agents(wire)) = request.planted.map(|plant| plant.how) {
             world.put_agents_on(wire());
         }
-        let pods = Pods::Simulated(SimPods::of(&world, simulation.net.clone()));
-        let start = async |wire| ours::start(&world.world, request.planted, wire);
+        let pods = SimPods::of(&world, simulation.net.clone());
+        let started = pods.start_s3().await;
+        started.map_err(|error| CannotBegin(format!("failed to start the S3 server: {error}")))?;
+        if let Some(time) = surroundings.environment.snapshot_transfer {
+            pods.store.set_snapshot_time(time.duration());
+        }
+        let pods = Pods::Simulated(pods);
+        let start = async |wire| ours::start(&world.world, request, wire);
         let ran = simulated::run(&world.world, pods, start, request, tell).await?;
         Ok(Ran {
             trace_hash: Some(simulation.trace.hash()),
@@ -44,7 +54,7 @@ pub fn run(request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
             ..ran
         })
     };
-    simulate(request.seed, body)
+    simulate_with(options, body)
         .map_err(|error| CannotBegin(format!("failed to {error}")))
         .flatten()
 }

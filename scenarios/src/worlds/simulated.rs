@@ -9,18 +9,19 @@
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use chaos::{Violation, destructive_call::DestructiveCall};
+use chaos::{Violation, destructive_call::DestructiveCall, fault::Damage};
 use etcd_client::Client;
 use operator::tls::TlsClient;
 use parking_lot::Mutex;
 use simulator::{
     clock::Clock,
+    determinism::Seed,
     etcd::Glance,
     kubernetes::kubelet::Power,
     net::{BoxFuture, Death, HostId},
     world::{Counter, Wire, World as Kubernetes},
 };
-use tokio::time::sleep;
+use tokio::{task::JoinSet, time::sleep};
 
 use super::simulated_pods::Pods;
 use crate::{
@@ -29,6 +30,7 @@ use crate::{
     planted::Planted,
     run::{Ran, Request, Tell},
     runner,
+    scenario::{Action, Instruction, Scenario},
     user::User,
     witness::Witness,
     world::{
@@ -55,12 +57,24 @@ pub async fn run(
     request: &Request,
     tell: Tell<'_>,
 ) -> Result<Ran, CannotBegin> {
+    // Dropping the set ends its tasks with the run.
+    let mut tasks = JoinSet::new();
+    if let Some(pods) = pods.simulated().filter(|_| rolls_back_a_volume(&request.scenario)) {
+        tasks.spawn(pods.take_volume_snapshots());
+    }
     let simulated = Simulated::move_in(world.clone(), pods, start, request).await?;
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| CannotBegin(failed.to_string()))?;
     let outcome = runner::run_as(&user, request, tell).await;
     let trace = if request.keep_trace { trace(world) } else { Vec::new() };
     Ok(Ran { outcome, trace_hash: None, trace, effort: None })
+}
+
+fn rolls_back_a_volume(scenario: &Scenario) -> bool {
+    scenario.steps.iter().flat_map(|step| &step.instructions).any(|instruction| {
+        matches!(instruction, Instruction::Do(Action::Strike(strike))
+            if strike.fault.row().damage == Some(Damage::Rollback))
+    })
 }
 
 fn trace(world: &Kubernetes) -> Vec<String> {
@@ -74,6 +88,7 @@ fn trace(world: &Kubernetes) -> Vec<String> {
 /// One of the simulator's worlds, with a user's machine and an operator.
 struct Simulated {
     kubernetes: Kubernetes,
+    seed: Seed,
     host: HostId,
     kube: kube::Client,
     /// The user's own calls, which nobody asks about.
@@ -124,7 +139,20 @@ impl Simulated {
             .await
             .map_err(|error| cannot("give the user an API server", &error))?;
         let (state, adapter) = (Arc::default(), request.adapter.clone());
-        Ok(Self { kubernetes, host, kube, counter, operator, adapter, wire, pods, witness, state })
+        let seed = Seed(request.seed);
+        Ok(Self {
+            kubernetes,
+            seed,
+            host,
+            kube,
+            counter,
+            operator,
+            adapter,
+            wire,
+            pods,
+            witness,
+            state,
+        })
     }
 }
 
@@ -140,6 +168,10 @@ impl World for Simulated {
 
     fn clock(&self) -> Clock {
         *self.kubernetes.clock()
+    }
+
+    fn seed(&self) -> Seed {
+        self.seed
     }
 
     fn kube(&self) -> kube::Client {
@@ -266,7 +298,9 @@ impl World for Simulated {
     }
 
     async fn disturb(&self, it: &Strike, packets: Packets) -> Done {
-        self.pods.disturb(it, packets, &[self.operator.host(), self.host])
+        let mut hosts = self.operator.hosts();
+        hosts.push(self.host);
+        self.pods.disturb(it, packets, &hosts)
     }
 
     async fn power(&self, it: &Strike, power: Power) -> Done {

@@ -6,9 +6,9 @@
 
 use simulator::kubernetes::control_plane::Reach;
 
-use super::{Make, Place, Sentence, Statement};
+use super::{Make, Place, Sentence, Statement, span};
 use crate::scenario::{
-    Cluster, Traffic, Volumes,
+    Cluster, Setting, Traffic, Volumes,
     slot::Value::{self, Number, Seed, Text, Version},
     surroundings,
 };
@@ -80,6 +80,44 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "as Kyverno's policy against bare pods does; those of a StatefulSet have one",
         Statement::OwnedPodsOnly,
     ),
+    read("there are <nodes> worker nodes", "from 2 to 9; 3 by default", |values| {
+        number(values).map(Setting::Nodes).map(Statement::Environment)
+    }),
+    always(
+        "worker nodes have the taint dedicated=etcd : NoSchedule",
+        "only pods with a toleration for it are scheduled",
+        Statement::Environment(Setting::Tainted),
+    ),
+    read(
+        "node clocks are off by up to <duration>",
+        "some are ahead and some behind; kubelets write the times in a pod's status by them",
+        |values| span(values).map(Setting::ClockSkew).map(Statement::Environment),
+    ),
+    read(
+        "Kubernetes is <factor> times slower",
+        "controllers, the scheduler and kubelets react later; by default a pod starts in about a second",
+        |values| number(values).map(Setting::KubernetesSlowdown).map(Statement::Environment),
+    ),
+    read(
+        "DNS answers are cached for <duration>",
+        "so is the answer that a name does not exist; by default nothing is cached",
+        |values| span(values).map(Setting::DnsCache).map(Statement::Environment),
+    ),
+    read(
+        "packets take up to <duration>",
+        "one way, and at least a fifth of that; 1ms by default",
+        |values| span(values).map(Setting::Latency).map(Statement::Environment),
+    ),
+    read(
+        "the store of backups takes <duration> per snapshot",
+        "to upload or download it; a manifest or log file takes a hundredth of that",
+        |values| span(values).map(Setting::SnapshotTransfer).map(Statement::Environment),
+    ),
+    always(
+        "two operators share a Lease",
+        "one leads and one stands by; a fault that kills or pauses the operator hits the leader",
+        Statement::Environment(Setting::TwoOperators),
+    ),
 ];
 
 const fn always(form: &'static str, meaning: &'static str, statement: Statement) -> Sentence {
@@ -107,6 +145,13 @@ fn cluster(values: &[Value], volumes: Volumes) -> Option<Statement> {
         quota_follows: false,
     };
     Some(Statement::Cluster(cluster))
+}
+
+fn number(values: &[Value]) -> Option<u32> {
+    match values {
+        [Number(number)] => Some(*number),
+        _ => None,
+    }
 }
 
 fn text(values: &[Value]) -> Option<String> {

@@ -14,7 +14,7 @@ use std::borrow::Cow;
 
 use simulator::kubernetes::control_plane::Reach;
 
-use super::{Action, Cluster, Expectation, Span, Traffic, actions, faults, slot::Value};
+use super::{Action, Cluster, Expectation, Setting, Span, Traffic, actions, faults, slot::Value};
 use crate::faults::Fault;
 
 /// The part of the file that a line stands in.
@@ -48,6 +48,8 @@ pub enum Statement {
     Mesh,
     /// Pods without an owner are refused.
     OwnedPodsOnly,
+    /// A setting of the infrastructure.
+    Environment(Setting),
     Step(String),
     /// The last part begins.
     Finally,

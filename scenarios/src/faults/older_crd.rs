@@ -1,0 +1,180 @@
+//! Replaces the EtcdCluster CRD with an earlier revision, so that the API server prunes newer fields.
+//!
+//! The seed chooses the revision. When the fault ends, the current CRD is applied again, and the
+//! user writes back the spec fields that were there when it began and have been pruned since, as
+//! the manual asks. Edits of those fields during the fault are lost.
+
+use std::sync::Arc;
+
+use kube::{
+    Api, Client, ResourceExt,
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams},
+};
+use operator::api::CRD_REVISION_ANNOTATION;
+use rand::seq::IndexedRandom;
+use serde_json::{Value, json};
+
+use crate::{
+    kubectl::{failed, unless_gone},
+    world::{Done, Strike, WorldFailed, lacks},
+};
+
+const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
+const PRESERVE_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
+
+/// The first revision that keeps unknown fields below `spec`.
+const PRESERVES_SPEC_SINCE: u32 = 14;
+
+/// The fields that each revision of the CRD added, from the history of `etcdcluster-crd.yaml`.
+/// Spec fields from [`PRESERVES_SPEC_SINCE`] on are listed because the revisions before it prune them.
+const ADDED: [(u32, &[&str]); 10] = [
+    (5, &["spec.podTemplate.securityContext"]),
+    (6, &["spec.backup", "spec.bootstrap", "status.backup"]),
+    (8, &["spec.tls", "status.tls"]),
+    (9, &["spec.defragmentation", "spec.options.compactHashCheck", "status.tls.peers"]),
+    (11, &["spec.networkPolicy"]),
+    (16, &["spec.bootstrap.join", "status.guest", "status.members.endpoints"]),
+    (18, &["spec.maintenance"]),
+    (19, &["spec.clientService", "spec.options.flags", "spec.podTemplate.spec"]),
+    (20, &["status.backup.continuous"]),
+    (24, &["status.members.beganAgain"]),
+];
+
+/// The revisions to choose from. Each prunes another set of fields.
+const REVISIONS: [u32; 9] = [4, 5, 7, 8, 10, 13, 15, 19, 23];
+
+pub(super) async fn begin(it: &Strike) -> Done {
+    // A real cluster shares its CRDs with other users, and other operators have other CRDs.
+    it.kubernetes()?;
+    if it.world.adapter().is_some() {
+        return Err(lacks(": only this project's CRD has known earlier revisions"));
+    }
+    let (kube, namespace) = (it.world.kube(), it.namespace.clone());
+    let current = crds(&kube).get(CRD_NAME).await.map_err(|error| failed("read the CRD", error))?;
+    let before = list_clusters(&kube, &namespace).await?;
+    let revision = *REVISIONS.choose(&mut it.seed.stream("revision")).unwrap_or(&REVISIONS[0]);
+    let mut older = current.clone();
+    older.annotations_mut().insert(CRD_REVISION_ANNOTATION.to_owned(), revision.to_string());
+    for version in older.data["spec"]["versions"].as_array_mut().into_iter().flatten() {
+        downgrade_schema(&mut version["schema"]["openAPIV3Schema"], revision);
+    }
+    let saved = Arc::new((current, before));
+    it.ends_with(move || {
+        let (kube, namespace, saved) = (kube.clone(), namespace.clone(), Arc::clone(&saved));
+        async move {
+            apply_crd(&kube, &saved.0).await?;
+            restore_pruned_fields(&kube, &namespace, &saved.1, revision).await
+        }
+    });
+    it.kubernetes()?.trace().record("fault", format!("the CRD is at revision {revision}"));
+    apply_crd(&it.world.kube(), &older).await
+}
+
+fn crds(kube: &Client) -> Api<DynamicObject> {
+    let kind = GroupVersionKind::gvk("apiextensions.k8s.io", "v1", "CustomResourceDefinition");
+    Api::all_with(kube.clone(), &ApiResource::from_gvk(&kind))
+}
+
+fn clusters(kube: &Client, namespace: &str) -> Api<DynamicObject> {
+    let kind = GroupVersionKind::gvk("etcd.etcd.io", "v1alpha1", "EtcdCluster");
+    Api::namespaced_with(kube.clone(), namespace, &ApiResource::from_gvk(&kind))
+}
+
+async fn list_clusters(kube: &Client, namespace: &str) -> Result<Vec<DynamicObject>, WorldFailed> {
+    let listed = clusters(kube, namespace).list(&ListParams::default()).await;
+    listed.map(|list| list.items).map_err(|error| failed("list the EtcdClusters", error))
+}
+
+async fn apply_crd(kube: &Client, crd: &DynamicObject) -> Done {
+    let patch = Patch::Merge(json!({
+        "metadata": {"annotations": crd.annotations()},
+        "spec": {"versions": crd.data["spec"]["versions"]},
+    }));
+    let patched = crds(kube).patch(CRD_NAME, &PatchParams::default(), &patch).await;
+    patched.map(drop).map_err(|error| failed("apply the CRD", error))
+}
+
+/// The fields that the API server prunes under this revision.
+fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
+    let newer = ADDED.into_iter().filter(move |(added_in, _)| *added_in > revision);
+    let newer = newer.flat_map(|(_, fields)| fields.iter().copied());
+    newer.filter(move |field| revision < PRESERVES_SPEC_SINCE || field.starts_with("status."))
+}
+
+fn downgrade_schema(schema: &mut Value, revision: u32) {
+    for field in pruned_fields(revision) {
+        let Some((path, name)) = field.rsplit_once('.') else { continue };
+        // The parent is gone if the revision lacks it too.
+        let parent = path.split('.').try_fold(&mut *schema, |schema, name| {
+            let child = schema.get_mut("properties")?.get_mut(name)?;
+            if child["type"] == "array" { child.get_mut("items") } else { Some(child) }
+        });
+        if let Some(parent) = parent.and_then(Value::as_object_mut) {
+            parent.remove(PRESERVE_UNKNOWN);
+            parent.get_mut("properties").and_then(Value::as_object_mut).map(|it| it.remove(name));
+        }
+    }
+}
+
+async fn restore_pruned_fields(
+    kube: &Client,
+    namespace: &str,
+    before: &[DynamicObject],
+    revision: u32,
+) -> Done {
+    for cluster in list_clusters(kube, namespace).await? {
+        let earlier = before.iter().find(|it| it.uid() == cluster.uid());
+        let Some(patch) = earlier.and_then(|it| lost_fields(&it.data, &cluster.data, revision))
+        else {
+            continue;
+        };
+        let (name, params, patch) =
+            (cluster.name_any(), PatchParams::default(), Patch::Merge(patch));
+        let patched = clusters(kube, namespace).patch(&name, &params, &patch).await;
+        unless_gone(patched.map(drop))
+            .map_err(|error| failed(&format!("restore the spec of EtcdCluster {name}"), error))?;
+    }
+    Ok(())
+}
+
+/// A merge patch with the pruned spec fields that `before` has and `now` lacks, if there are any.
+fn lost_fields(before: &Value, now: &Value, revision: u32) -> Option<Value> {
+    let mut patch = Value::Null;
+    for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {
+        let pointer = format!("/{}", field.replace('.', "/"));
+        if let (Some(value), None) = (before.pointer(&pointer), now.pointer(&pointer)) {
+            *field.split('.').fold(&mut patch, |object, name| &mut object[name]) = value.clone();
+        }
+    }
+    (!patch.is_null()).then_some(patch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_listed_field_is_in_the_current_crd_and_not_in_the_oldest() {
+        let crd = operator::api::crds().into_iter().find(|crd| crd.name_any() == CRD_NAME);
+        let current = json!(crd)["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take();
+        let mut oldest = current.clone();
+        downgrade_schema(&mut oldest, REVISIONS[0]);
+        for field in pruned_fields(0) {
+            let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
+            let pointer = pointer.replace("/members/", "/members/items/");
+            assert!(current.pointer(&pointer).is_some(), "{field}");
+            assert!(oldest.pointer(&pointer).is_none(), "{field}");
+        }
+        assert!(oldest["properties"]["spec"].get(PRESERVE_UNKNOWN).is_none());
+    }
+
+    #[test]
+    fn only_fields_that_the_revision_pruned_are_written_again() {
+        let before = json!({"spec": {"size": 3, "tls": {}, "options": {"flags": {"a": "b"}}}});
+        let now = json!({"spec": {"options": {}}});
+        let flags = json!({"spec": {"options": {"flags": {"a": "b"}}}});
+        assert_eq!(lost_fields(&before, &now, 13), Some(flags));
+        assert_eq!(lost_fields(&before, &now, 15), None);
+        assert_eq!(lost_fields(&before, &before, 4), None);
+    }
+}

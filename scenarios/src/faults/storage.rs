@@ -1,0 +1,107 @@
+//! Faults of stored data: a volume that is rolled back, and backup objects that are missing or late.
+
+use std::collections::BTreeMap;
+
+use chaos::{
+    Observation,
+    fault::{Damage, Target, Victim},
+};
+use rand::{Rng, seq::IndexedRandom};
+
+use super::{Place, Row, USUAL, at_once};
+use crate::world::{Done, SimPods, StoreObject, Strike, World, WorldFailed};
+
+const OF_A_STORE_OBJECT: Row = Row {
+    place: Place::Around,
+    is_drawn: false,
+    damage: Some(Damage::StoreObject),
+    can_hit: |world, _, _| world.pods().is_none_or(|pods| !pods.store_objects().is_empty()),
+    ..USUAL
+};
+
+pub(super) static ROWS: &[Row] = &[
+    Row {
+        words: "roll back the volume of <member>",
+        cause: "a restored volume snapshot; it hits only a member whose log a majority of the voters also has",
+        odds: 0.3,
+        is_drawn: false,
+        destroys_data: true,
+        damage: Some(Damage::Rollback),
+        can_hit: can_roll_back,
+        begin: |it| Box::pin(roll_back(it)),
+        ..USUAL
+    },
+    Row {
+        words: "lose an object in the store of backups",
+        cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is gone for good",
+        begin: |it| at_once(remove_object(it).map(drop)),
+        ..OF_A_STORE_OBJECT
+    },
+    Row {
+        words: "delay an object in the store of backups for <duration>",
+        cause: "bucket replication, which keeps no order: one object is missing, and appears later",
+        begin: |it| at_once(delay_object(it)),
+        ..OF_A_STORE_OBJECT
+    },
+];
+
+/// Raft assumes that a member never forgets what it has acknowledged. Unless a majority of the
+/// voters has every committed entry without the victim, the rollback itself could lose writes.
+fn can_roll_back(world: &dyn World, look: &Observation, victim: &Victim) -> bool {
+    let Some(pods) = world.pods() else { return true };
+    let Some(voters) = look.newest_list().map(|(_, list)| list.voters()) else { return false };
+    let mut copies = Vec::new();
+    for member in Target::All.ranked(look, 0) {
+        for disk in pods.disks(&member) {
+            let of_voters = disk.contents().into_iter().filter(|it| voters.contains(&it.member));
+            copies
+                .extend(of_voters.map(|it| (member.pod == victim.pod, disk.clone(), it.committed)));
+        }
+    }
+    let newest = copies.iter().map(|(.., committed)| committed).max_by_key(|it| it.index);
+    let others = copies.iter().filter(|(is_victim, ..)| !is_victim);
+    let complete = others.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.has(entry)));
+    complete.count() > voters.len() / 2 && !pods.volume_snapshots(victim).is_empty()
+}
+
+async fn roll_back(it: &Strike) -> Done {
+    let snapshots = it.pods()?.volume_snapshots(&it.victim);
+    it.world.kill(it).await?;
+    if let Some((disk, snapshot)) = snapshots.choose(&mut it.seed.stream("snapshot")) {
+        disk.roll_back_to(snapshot);
+    }
+    Ok(())
+}
+
+fn delay_object(it: &Strike) -> Done {
+    if let Some(object) = remove_object(it)? {
+        it.ends_by(move || object.put_back());
+    }
+    Ok(())
+}
+
+fn remove_object(it: &Strike) -> Result<Option<StoreObject>, WorldFailed> {
+    let chosen = choose_object(it.pods()?, &mut it.seed.stream("object"));
+    if let Some(object) = &chosen {
+        object.remove();
+        it.kubernetes()?.trace().record("fault", format!("the store lacks {}", object.key));
+    }
+    Ok(chosen)
+}
+
+/// Chooses a file type first, so that many log files do not crowd out the few snapshots. Of that
+/// type, it takes the newest object half of the time, because restores read that one first.
+fn choose_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
+    let objects = pods.store_objects();
+    let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();
+    for object in &objects {
+        // A name may have a dot in its timestamp, and no extension has a digit.
+        let end = object.key.rsplit(|c: char| c.is_ascii_digit()).next().unwrap_or_default();
+        let extension = end.split_once('.').map_or("", |(_, extension)| extension);
+        by_extension.entry(extension).or_default().push(object);
+    }
+    let types: Vec<_> = by_extension.into_values().collect();
+    let of_type = types.choose(random)?;
+    let chosen = if random.random_bool(0.5) { of_type.last() } else { of_type.choose(random) };
+    chosen.map(|object| (*object).clone())
+}

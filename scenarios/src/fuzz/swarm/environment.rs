@@ -1,0 +1,94 @@
+//! Draws an environment from a seed.
+//!
+//! As with faults, each seed leaves about half of the dimensions at their default, so that no
+//! dimension hides what another one would show.
+
+use rand::{Rng, seq::IndexedRandom};
+use simulator::determinism::Seed;
+
+use crate::scenario::{Environment, Span};
+
+/// The environment of a seed. Each dimension has a stream of its own.
+pub(crate) fn draw(seed: Seed) -> Environment {
+    let seed = seed.derive("environment");
+    let span =
+        |dimension, millis: &[u64]| vary(seed, dimension, millis).and_then(Span::from_millis);
+    let default = Environment::default();
+    Environment {
+        kubernetes_slowdown: vary(seed, "timings", &[2, 3, 5, 10, 20, 50])
+            .unwrap_or(default.kubernetes_slowdown),
+        dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
+        latency: span("latency", &[2, 5, 10, 25]),
+        nodes: vary(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
+        tainted: vary(seed, "taint", &[true]).unwrap_or(default.tainted),
+        clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
+        snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
+        two_operators: vary(seed, "operators", &[true]).unwrap_or(default.two_operators),
+    }
+}
+
+/// One of the values for half of the seeds, and `None` for the others.
+fn vary<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
+    let mut random = seed.stream(dimension);
+    values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
+}
+
+impl Environment {
+    /// The factor by which a liveness deadline of a few minutes has to grow in this environment.
+    ///
+    /// Such a deadline has to cover about ten pod starts in a row. Each of them takes a second
+    /// times the slowdown of Kubernetes, and may wait for a cached DNS answer or for a snapshot.
+    pub(crate) fn slowdown(&self) -> u32 {
+        const SECONDS_PER_FACTOR: u64 = 15;
+        let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());
+        let per_start = u64::from(self.kubernetes_slowdown.saturating_sub(1)) * 2
+            + seconds(self.dns_cache)
+            + seconds(self.snapshot_transfer) / 3;
+        u32::try_from(1 + per_start.div_ceil(SECONDS_PER_FACTOR)).unwrap_or(u32::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::mem::discriminant;
+
+    use super::*;
+    use crate::scenario::parse;
+
+    const CLUSTER: &str = "cluster demo: size 3, version 3.6.16\n";
+    const STEP: &str = "step \"a\"\ncreate the cluster\n";
+
+    #[test]
+    fn a_drawn_environment_prints_and_parses_back() {
+        let mut scenario = parse(&format!("{CLUSTER}{STEP}")).expect("a scenario");
+        for seed in 0..50 {
+            scenario.surroundings.environment = draw(Seed(seed));
+            assert_eq!(parse(&scenario.to_string()).as_ref(), Ok(&scenario));
+        }
+    }
+
+    #[test]
+    fn a_setting_that_is_stated_twice_is_rejected() {
+        let text = format!("{CLUSTER}packets take up to 5ms\npackets take up to 9ms\n{STEP}");
+        assert_eq!(parse(&text).expect_err("a conflict")[0].line, 3);
+    }
+
+    #[test]
+    fn each_of_the_eight_dimensions_varies_in_about_half_of_the_seeds() {
+        let mut settings: Vec<_> = (0..400).flat_map(|seed| draw(Seed(seed)).settings()).collect();
+        let mut counts = Vec::new();
+        while let Some(kind) = settings.first().map(discriminant) {
+            counts.push(settings.extract_if(.., |it| discriminant(it) == kind).count());
+        }
+        assert_eq!(counts.len(), 8);
+        assert!(counts.iter().all(|count| (160..240).contains(count)), "{counts:?}");
+    }
+
+    #[test]
+    fn deadlines_grow_only_in_a_slow_environment() {
+        let default = Environment::default();
+        assert_eq!(Environment { nodes: 6, tainted: true, ..default }.slowdown(), 1);
+        assert_eq!(Environment { kubernetes_slowdown: 50, ..default }.slowdown(), 8);
+        assert_eq!(Environment { dns_cache: Span::from_millis(30_000), ..default }.slowdown(), 3);
+    }
+}

@@ -1,0 +1,162 @@
+//! Draws the faults of unscripted scenarios: every kind, any cluster size, up to 15 minutes.
+
+use std::time::Duration;
+
+use chaos::{
+    Span,
+    fault::{Call, Damage, Role, Target},
+};
+use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use simulator::determinism::Seed;
+
+use super::log_uniform;
+use crate::faults::{Fault, Place};
+
+const SHORTEST: Duration = Duration::from_millis(500);
+/// Faults up to this duration end before any of the [`TIMEOUTS`].
+const LONGEST_SHORT: Duration = Duration::from_secs(45);
+const LONGEST: Duration = Duration::from_secs(15 * 60);
+/// The limit for faults that are expensive to simulate. It exceeds the two shorter timeouts.
+const LONGEST_EXPENSIVE: Duration = Duration::from_secs(70);
+
+/// In seconds: the grace period of a silent node, the operator's timeouts for members and learners,
+/// and the default toleration of an unreachable node.
+const TIMEOUTS: [u64; 3] = [50, 60, 300];
+
+/// The share of seeds that have a kind which scripted scenarios leave out by odds of zero.
+const DEFAULT_ODDS: f64 = 0.5;
+
+/// The kinds of faults that one seed has, and the stream that draws from them.
+pub(super) struct UnscriptedFaults {
+    random: SmallRng,
+    kinds: Vec<Fault>,
+}
+
+impl UnscriptedFaults {
+    pub(super) fn new(seed: Seed, allowed: &[Fault]) -> Self {
+        let mut random = seed.stream("unscripted faults");
+        let mut kinds = allowed.to_vec();
+        kinds.retain(|kind| {
+            let odds = kind.row().odds;
+            random.random_bool(if odds > 0.0 { odds } else { DEFAULT_ODDS })
+        });
+        if kinds.is_empty() {
+            kinds.extend(allowed.choose(&mut random));
+        }
+        Self { random, kinds }
+    }
+
+    pub(super) fn draw(&mut self) -> Option<Fault> {
+        let kind = *self.kinds.choose(&mut self.random)?;
+        if kind.row().damage == Some(Damage::Database) {
+            // Two simulated bit flips give the same hash, and would outvote the healthy member.
+            self.kinds.retain(|other| *other != kind);
+        }
+        let mut fault = kind.hitting(self.target(&kind)?).lasting(self.duration(&kind)?);
+        if fault.peer().is_some() {
+            fault = fault.with_peer(Target::Any);
+        }
+        if fault.factor().is_some() {
+            fault = fault.with_factor(self.random.random_range(2..=10));
+        }
+        if fault.delay().is_some() {
+            let (least, most) = (Duration::from_millis(100), Duration::from_secs(30));
+            fault = fault.with_delay(log_uniform(&mut self.random, least, most)?);
+        }
+        // Only writes in general are sure to come.
+        Some(match self.random.random_bool(0.8) {
+            true => fault.at(self.random.random_range(1..=8), Call::Write),
+            false => fault.at(1, Call::ALL.choose(&mut self.random)?.1),
+        })
+    }
+
+    fn target(&mut self, kind: &Fault) -> Option<Target> {
+        const TARGETS: [(Target, usize); 6] = [
+            (Target::Any, 6),
+            (Target::OrAny(Role::Leader), 7),
+            (Target::OrAny(Role::Follower), 2),
+            (Target::OrAny(Role::Learner), 2),
+            (Target::OrAny(Role::Majority), 2),
+            (Target::All, 1),
+        ];
+        let row = kind.row();
+        let removes_nodes = row.place == Place::Node && row.destroys_data;
+        let hits_one = kind.peer().is_some() || row.damage.is_some() || removes_nodes;
+        let possible = TARGETS.into_iter().filter(|(target, _)| !(hits_one && target.is_group()));
+        let weighted: Vec<Target> =
+            possible.flat_map(|(target, weight)| std::iter::repeat_n(target, weight)).collect();
+        weighted.choose(&mut self.random).copied()
+    }
+
+    /// Seven in ten are short, two end just before or after a timeout, and one is long.
+    fn duration(&mut self, kind: &Fault) -> Option<Span> {
+        let drawn = match self.random.random_range(0..10) {
+            0..7 => log_uniform(&mut self.random, SHORTEST, LONGEST_SHORT)?,
+            7..9 => {
+                let timeout = TIMEOUTS.choose(&mut self.random)?;
+                Span::from_millis(self.random.random_range(timeout - 5..=timeout + 20) * 1_000)?
+            }
+            _ => log_uniform(&mut self.random, LONGEST_SHORT, LONGEST)?,
+        };
+        let longest = if kind.row().is_expensive { LONGEST_EXPENSIVE } else { LONGEST };
+        Span::from_millis(u64::try_from(drawn.duration().min(longest).as_millis()).ok()?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::{
+        fuzz::swarm::Swarm,
+        scenario::{Action, Instruction, parse},
+    };
+
+    fn drawn(seed: u64) -> Vec<Fault> {
+        let mut swarm = Swarm::new(Seed(seed), &Fault::kinds());
+        (0..30).filter_map(|_| swarm.fault()).collect()
+    }
+
+    #[test]
+    fn every_kind_is_drawn_and_parses_back_for_a_cluster_of_one() {
+        let mut kinds = BTreeSet::new();
+        for fault in (0..100)
+            .flat_map(drawn)
+            .filter(|fault| kinds.insert((fault.kind(), fault.row().words, fault.target())))
+        {
+            let text = format!(
+                "cluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster\n{fault}"
+            );
+            let read = parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
+            let Instruction::Do(Action::Strike(read)) = &read.steps[0].instructions[1] else {
+                panic!("{fault} is not read as a fault");
+            };
+            assert_eq!(read.fault, fault);
+        }
+        let rows: BTreeSet<_> = kinds.iter().map(|(_, words, _)| words).collect();
+        assert_eq!(rows.len(), Fault::kinds().len());
+    }
+
+    #[test]
+    fn most_faults_are_short_and_some_outlast_every_timeout() {
+        let lasting = (0..100).flat_map(drawn).filter_map(|fault| fault.lasts());
+        let seconds: Vec<u64> = lasting.map(|span| span.duration().as_secs()).collect();
+        let percent = |range: std::ops::RangeInclusive<u64>| {
+            seconds.iter().filter(|it| range.contains(it)).count() * 100 / seconds.len()
+        };
+        assert!(percent(0..=45) >= 60);
+        assert!(percent(46..=80) >= 10);
+        assert!(percent(295..=320) >= 4);
+        assert!(percent(321..=900) >= 2);
+        assert_eq!(percent(0..=900), 100);
+    }
+
+    #[test]
+    fn a_seed_flips_at_most_one_bit() {
+        let flips = |seed| {
+            drawn(seed).iter().filter(|it| it.row().damage == Some(Damage::Database)).count()
+        };
+        assert_eq!((0..100).map(flips).max(), Some(1));
+    }
+}

@@ -1,0 +1,108 @@
+//! The speed, size and configuration of the infrastructure that a scenario runs on.
+
+use std::{fmt, mem::discriminant};
+
+use super::Span;
+
+const DEFAULT_NODES: u32 = 3;
+
+/// What the heading says about the infrastructure. The default is a fast, quiet cluster of three
+/// nodes with one operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Environment {
+    /// The factor by which controllers, the scheduler and the kubelets react more slowly.
+    pub kubernetes_slowdown: u32,
+    /// How long cluster DNS caches its answers, including negative ones.
+    pub dns_cache: Option<Span>,
+    /// The largest one-way latency of a packet.
+    pub latency: Option<Span>,
+    /// The number of worker nodes.
+    pub nodes: u32,
+    /// Whether all worker nodes have the taint `dedicated=etcd:NoSchedule`.
+    pub tainted: bool,
+    /// The largest offset of a node's clock from the API server's.
+    pub clock_skew: Option<Span>,
+    /// How long a backup store takes to transfer a snapshot.
+    pub snapshot_transfer: Option<Span>,
+    /// Whether two operator replicas run, and elect a leader through a Lease.
+    pub two_operators: bool,
+}
+
+impl Default for Environment {
+    fn default() -> Self {
+        Self {
+            kubernetes_slowdown: 1,
+            dns_cache: None,
+            latency: None,
+            nodes: DEFAULT_NODES,
+            tainted: false,
+            clock_skew: None,
+            snapshot_transfer: None,
+            two_operators: false,
+        }
+    }
+}
+
+/// One sentence about the [`Environment`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Setting {
+    KubernetesSlowdown(u32),
+    DnsCache(Span),
+    Latency(Span),
+    Nodes(u32),
+    Tainted,
+    ClockSkew(Span),
+    SnapshotTransfer(Span),
+    TwoOperators,
+}
+
+impl Environment {
+    /// The settings that differ from the default, in the order in which they are printed.
+    pub fn settings(&self) -> impl Iterator<Item = Setting> + use<> {
+        let slowdown = self.kubernetes_slowdown;
+        let settings = [
+            (self.nodes != DEFAULT_NODES).then_some(Setting::Nodes(self.nodes)),
+            self.tainted.then_some(Setting::Tainted),
+            self.clock_skew.map(Setting::ClockSkew),
+            (slowdown > 1).then_some(Setting::KubernetesSlowdown(slowdown)),
+            self.dns_cache.map(Setting::DnsCache),
+            self.latency.map(Setting::Latency),
+            self.snapshot_transfer.map(Setting::SnapshotTransfer),
+            self.two_operators.then_some(Setting::TwoOperators),
+        ];
+        settings.into_iter().flatten()
+    }
+
+    /// Applies a setting. Returns the earlier setting that it replaces, if any.
+    pub(super) fn set(&mut self, setting: Setting) -> Option<Setting> {
+        let replaced = self.settings().find(|it| discriminant(it) == discriminant(&setting));
+        match setting {
+            Setting::KubernetesSlowdown(factor) => self.kubernetes_slowdown = factor,
+            Setting::DnsCache(span) => self.dns_cache = Some(span),
+            Setting::Latency(span) => self.latency = Some(span),
+            Setting::Nodes(count) => self.nodes = count,
+            Setting::Tainted => self.tainted = true,
+            Setting::ClockSkew(span) => self.clock_skew = Some(span),
+            Setting::SnapshotTransfer(span) => self.snapshot_transfer = Some(span),
+            Setting::TwoOperators => self.two_operators = true,
+        }
+        replaced
+    }
+}
+
+impl fmt::Display for Setting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::KubernetesSlowdown(factor) => write!(f, "Kubernetes is {factor} times slower"),
+            Self::DnsCache(span) => write!(f, "DNS answers are cached for {span}"),
+            Self::Latency(span) => write!(f, "packets take up to {span}"),
+            Self::Nodes(count) => write!(f, "there are {count} worker nodes"),
+            Self::Tainted => f.write_str("worker nodes have the taint dedicated=etcd:NoSchedule"),
+            Self::ClockSkew(span) => write!(f, "node clocks are off by up to {span}"),
+            Self::SnapshotTransfer(span) => {
+                write!(f, "the store of backups takes {span} per snapshot")
+            }
+            Self::TwoOperators => f.write_str("two operators share a Lease"),
+        }
+    }
+}

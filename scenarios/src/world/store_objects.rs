@@ -1,0 +1,125 @@
+//! The objects of all backup stores in a simulated world, on volumes and in the S3 bucket.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{FutureExt, TryStreamExt};
+use jiff::Timestamp;
+use object_store::{ObjectStore, ObjectStoreExt, PutMode, memory::InMemory, path::Path};
+use simulator::{kubernetes::api::resource::PERSISTENT_VOLUMES, s3::S3};
+
+use super::SimPods;
+
+/// A snapshot, manifest or log file, with its content so that it can be put back.
+#[derive(Clone)]
+pub(crate) struct StoreObject {
+    /// Its path in the store.
+    pub(crate) key: String,
+    content: Bytes,
+    modified: Timestamp,
+    store: Store,
+}
+
+#[derive(Clone)]
+enum Store {
+    /// The files of a volume. Operations on them complete at once.
+    Volume(Arc<InMemory>, Path),
+    Bucket(S3),
+}
+
+impl StoreObject {
+    /// Removes it from its store, whatever else is wrong with that store.
+    pub(crate) fn remove(&self) {
+        match &self.store {
+            Store::Volume(files, path) => drop(files.delete(path).now_or_never()),
+            Store::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
+        }
+    }
+
+    /// Puts it back, unless another object has been written under its key.
+    pub(crate) fn put_back(&self) {
+        let content = self.content.clone();
+        match &self.store {
+            Store::Volume(files, path) => {
+                drop(files.put_opts(path, content.into(), PutMode::Create.into()).now_or_never());
+            }
+            Store::Bucket(s3) => s3.bucket().insert_if_absent(&self.key, content, self.modified),
+        }
+    }
+}
+
+impl SimPods {
+    /// Every object in every backup store, oldest first.
+    pub(crate) fn store_objects(&self) -> Vec<StoreObject> {
+        let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
+            let modified = self.s3.bucket().modified(&key)?;
+            Some(StoreObject { key, content, modified, store: Store::Bucket(self.s3.clone()) })
+        });
+        let volumes = self.world.with_api(|api| api.list(&PERSISTENT_VOLUMES, None));
+        let disks =
+            volumes.iter().filter_map(|it| self.runtime.disk(it["metadata"]["name"].as_str()?));
+        let on_volumes = disks.filter_map(|disk| read_volume(disk.files()).now_or_never()?.ok());
+        let mut objects: Vec<_> = in_bucket.chain(on_volumes.flatten()).collect();
+        objects.sort_by_key(|object| object.modified);
+        objects
+    }
+}
+
+async fn read_volume(files: Arc<InMemory>) -> object_store::Result<Vec<StoreObject>> {
+    let mut objects = Vec::new();
+    for file in files.list(None).try_collect::<Vec<_>>().await? {
+        let modified = Timestamp::from_microsecond(file.last_modified.timestamp_micros());
+        objects.push(StoreObject {
+            key: file.location.to_string(),
+            content: files.get(&file.location).await?.bytes().await?,
+            modified: modified.unwrap_or_default(),
+            store: Store::Volume(Arc::clone(&files), file.location),
+        });
+    }
+    Ok(objects)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering::Relaxed;
+
+    use simulator::{
+        net::in_real_time,
+        world::{SimWorld, WorldOptions},
+    };
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    /// Sends a request to the bucket from a new host, and returns the status code.
+    async fn request(pods: &SimPods, method: &str, body: &str) -> String {
+        let client = pods.world.net().add_host("client").unwrap();
+        let mut stream = pods.world.connector(client).connect("s3.test", 9000).await.unwrap();
+        let length = body.len();
+        let head = format!("{method} /backups/a.json HTTP/1.1\r\ncontent-length: {length}");
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+        let mut status_line = [0; 12];
+        stream.read_exact(&mut status_line).await.unwrap();
+        String::from_utf8_lossy(&status_line[9..]).into_owned()
+    }
+
+    #[test]
+    fn an_object_in_the_bucket_can_be_removed_and_put_back() {
+        let run = in_real_time(1, async |simulation| {
+            let options = WorldOptions::new(simulation.seed);
+            let sim = SimWorld::start(&simulation, options, Vec::new()).await.unwrap();
+            let pods = SimPods::of(&sim, simulation.net.clone());
+            pods.start_s3().await.unwrap();
+            assert_eq!(request(&pods, "PUT", "{}").await, "200");
+            assert_eq!(pods.bucket_objects(), [("a.json".to_owned(), Bytes::from("{}"))]);
+            let object = pods.store_objects().remove(0);
+            object.remove();
+            assert_eq!(request(&pods, "GET", "").await, "404");
+            object.put_back();
+            assert_eq!(request(&pods, "GET", "").await, "200");
+            pods.store.away.store(true, Relaxed);
+            assert_eq!(request(&pods, "GET", "").await, "503");
+        });
+        run.unwrap();
+    }
+}

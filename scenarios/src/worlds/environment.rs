@@ -1,0 +1,68 @@
+//! Turns a scenario's surroundings into options of the simulator, and refuses what a world lacks.
+
+use jiff::SignedDuration;
+use simulator::{
+    determinism::Seed,
+    kubernetes::{control_plane::Workers, controllers::timings::Timings},
+    net::Latency,
+    world::WorldOptions,
+};
+
+use crate::scenario::{Environment, Span, Surroundings};
+#[cfg(target_os = "linux")]
+use crate::{scenario::Setting, world::CannotBegin};
+
+/// The options of a simulated Kubernetes with these surroundings.
+pub(super) fn world_options(surroundings: &Surroundings, seed: Seed) -> WorldOptions {
+    let environment = &surroundings.environment;
+    let signed = |span: Option<Span>| {
+        span.and_then(|span| SignedDuration::try_from(span.duration()).ok()).unwrap_or_default()
+    };
+    let slowdown = i32::try_from(environment.kubernetes_slowdown).unwrap_or(i32::MAX);
+    let timings = Timings {
+        dns_cache: signed(environment.dns_cache),
+        dns_negative_cache: signed(environment.dns_cache),
+        ..Timings::default().slowed_by(slowdown)
+    };
+    let workers =
+        Workers { tainted: environment.tainted, clock_skew: signed(environment.clock_skew) };
+    let nodes = environment.nodes as usize;
+    WorldOptions { seed, nodes, timings, places: surroundings.places, workers }
+}
+
+/// The latency of the simulated network.
+pub(super) fn latency(environment: &Environment) -> Latency {
+    let max = environment.latency.map(Span::duration);
+    max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
+}
+
+/// Refuses, by name, the first setting that a world in real time cannot provide.
+#[cfg(target_os = "linux")]
+pub(super) fn check_real_time(
+    world: &str,
+    environment: &Environment,
+    runs_our_operator: bool,
+) -> Result<(), CannotBegin> {
+    let is_lacking = |setting: &Setting| match setting {
+        Setting::Latency(_) | Setting::SnapshotTransfer(_) => true,
+        Setting::TwoOperators => !runs_our_operator,
+        _ => false,
+    };
+    match environment.settings().find(is_lacking) {
+        Some(setting) => Err(CannotBegin(format!("the world `{world}` cannot do this: {setting}"))),
+        None => Ok(()),
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_world_in_real_time_names_the_setting_that_it_lacks() {
+        let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
+        assert!(check_real_time("process", &environment, true).is_ok());
+        let refusal = check_real_time("serve", &environment, false).expect_err("a refusal");
+        assert_eq!(refusal.0, "the world `serve` cannot do this: two operators share a Lease");
+    }
+}
