@@ -17,10 +17,12 @@ pub mod cli;
 pub mod commands;
 pub mod faults;
 pub mod fuzz;
+pub mod inputs;
 pub(crate) mod kubectl;
 pub mod kubernetes;
 pub mod library;
 pub mod memory;
+mod oracles;
 pub mod overheard;
 pub mod planted;
 #[cfg(target_os = "linux")]

@@ -220,6 +220,9 @@ fn every_sentence_of_the_table_can_be_written() {
             ("<truth>", "false"),
             ("<mebibytes>", "512"),
             ("<gibibytes>", "2"),
+            ("<key>", "etcd.etcd.io/paused"),
+            ("<value>", "\"true\""),
+            ("<yaml>", "{size: 3}"),
         ];
         values.iter().fold(form.to_owned(), |text, (slot, value)| text.replace(slot, value))
     };
@@ -364,6 +367,7 @@ prop_compose! {
             },
             traffic: Some(Traffic { puts: rates.0, reads: rates.1, keys: rates.2 }),
             surroundings: surroundings(numbers.2.into()),
+            unscripted: false,
             steps,
             finally: last.into_iter().collect(),
         }

@@ -155,20 +155,28 @@ impl Watch {
             let Some(evidence) = invariant.judge(look) else {
                 continue;
             };
-            let known =
-                |it: &Violation| it.invariant == invariant.name() && it.evidence == evidence;
-            if self.violations.len() < MOST_VIOLATIONS && !self.violations.iter().any(known) {
-                let violation = Violation { invariant: invariant.name(), at: look.at, evidence };
-                self.violations.push(violation.clone());
-                new.push(violation);
-            }
+            new.push(Violation { invariant: invariant.name(), at: look.at, evidence });
         }
+        new.retain(|violation| self.add(violation));
         new
     }
 
     /// Stops checking, for the rest of the run, what this damage alone can break.
     pub fn allow_for(&mut self, damage: Damage) {
         self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
+    }
+
+    /// Records a violation, which may come from a check outside this table. Returns whether it is new.
+    pub fn add(&mut self, violation: &Violation) -> bool {
+        let is_same = |it: &Violation| {
+            it.invariant == violation.invariant && it.evidence == violation.evidence
+        };
+        let is_new =
+            self.violations.len() < MOST_VIOLATIONS && !self.violations.iter().any(is_same);
+        if is_new {
+            self.violations.push(violation.clone());
+        }
+        is_new
     }
 
     /// Everything found so far.

@@ -16,6 +16,9 @@ use crate::scenario::{
 /// # Errors
 /// Says what is not fair.
 pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
+    if scenario.unscripted {
+        return super::unscripted::check(scenario);
+    }
     let mut told = scenario.steps.iter().flat_map(|step| &step.instructions);
     let is_approved = told.clone().any(|it| *it == APPROVE.once());
     let mut state = State {

@@ -68,7 +68,7 @@ const NEW: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let (theme, seed) = (Theme::of(seed), Seed(seed).derive("fuzz"));
     let comes = |what, odds| seed.stream(what).random_bool(odds);
-    let surroundings = surroundings(seed, theme);
+    let surroundings = surroundings_of(seed, theme.restores);
     let fills = comes("data", FILLED) && theme.may_be_filled;
     let cluster = cluster(seed, theme, fills);
     let mut story = Story::new(seed.stream("story"), Swarm::new(seed, kinds), &cluster);
@@ -106,6 +106,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         cluster,
         traffic: (!theme.loses_quorum).then_some(Traffic { puts, reads, keys: 8 }),
         surroundings,
+        unscripted: false,
         steps,
         finally: vec![Expectation::NoViolation],
     }
@@ -149,11 +150,11 @@ fn steps(story: &mut Story, theme: &Theme, people: &mut SmallRng) -> Vec<Step> {
     steps
 }
 
-/// Most stories take place in a plain cluster.
-fn surroundings(seed: Seed, theme: &Theme) -> Surroundings {
+/// Most scenarios take place in a plain cluster. `shares_volumes` asks for volumes that every node can mount.
+pub(super) fn surroundings_of(seed: Seed, shares_volumes: bool) -> Surroundings {
     let mut random = seed.stream("surroundings");
     let volumes = match random.random_range(0..10) {
-        _ if theme.restores => Reach::Everywhere,
+        _ if shares_volumes => Reach::Everywhere,
         0 => Reach::Node,
         1 => Reach::Zone,
         _ => Reach::Everywhere,

@@ -24,6 +24,7 @@ pub mod story;
 pub mod swarm;
 pub mod tally;
 mod theme;
+pub(crate) mod unscripted;
 pub mod worker;
 
 use std::{

@@ -82,6 +82,7 @@ impl Run<'_> {
                 let named = |look: &Observation| names(look, text);
                 self.wait_for(expectation, within.duration(), named).await
             }
+            Expectation::Oracle { oracle, .. } => self.check(expectation, oracle).await,
             Expectation::NoStall { longest } => self.no_stall(expectation, *longest),
             Expectation::WritesReadable => self.read_back(expectation).await,
             Expectation::OwnUntouched => self.untouched(expectation).await,

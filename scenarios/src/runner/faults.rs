@@ -34,7 +34,7 @@ impl Run<'_> {
         if scheduled.trigger == Trigger::Now {
             // Nobody may have been seen yet, or not since something was done.
             self.look().await?;
-            return self.begin(scheduled.fault, true).await;
+            return self.begin(scheduled.fault, !self.scenario.unscripted).await;
         }
         self.faults.announce(scheduled, self.user.elapsed());
         Ok(())
@@ -161,6 +161,9 @@ impl Run<'_> {
             return Ok(());
         }
         self.count(&fault, victim.as_ref());
+        if self.scenario.unscripted {
+            self.before_fault(&fault).await;
+        }
         let cluster = &self.scenario.cluster;
         match self.user.inject(cluster, fault, victim.as_ref()).await {
             Err(WorldFailed::CannotDo { what, .. }) if self.leaves_out_what_cannot_be_done => {
@@ -171,6 +174,13 @@ impl Run<'_> {
                 if !must && !self.user.world.patience().is_zero() =>
             {
                 self.note(format!("came to nothing: {failed}"));
+                return Ok(());
+            }
+            Err(failed @ (WorldFailed::Kubernetes { .. } | WorldFailed::Etcd(_)))
+                if self.scenario.unscripted =>
+            {
+                self.note(format!("fault: skipped, {failed}"));
+                self.missed(&fault);
                 return Ok(());
             }
             done => done?,

@@ -14,6 +14,7 @@ mod said;
 mod schedule;
 mod second_cluster;
 mod timeline;
+mod unscripted;
 mod untested;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -106,6 +107,7 @@ pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event))
         per: soak.map_or(Duration::from_secs(1), |soak| soak.per),
         leaves_out_what_cannot_be_done: soak.is_some(),
         ends_when_broken: request.ends_when_broken,
+        oracles: unscripted::Oracles::default(),
     };
     let longest = soak.map_or(longest(scenario), |soak| soak.lasting * 2 + longest(scenario));
     let living = async {
@@ -192,6 +194,8 @@ struct Run<'a> {
     /// Made-up faults need not be possible in every world; those of a file do.
     leaves_out_what_cannot_be_done: bool,
     ends_when_broken: bool,
+    /// Unused unless the scenario is unscripted.
+    oracles: unscripted::Oracles,
 }
 
 impl Run<'_> {
@@ -263,6 +267,9 @@ impl Run<'_> {
     async fn have_done(&mut self, deed: &Deed) -> Result<(), Stopped> {
         self.note(format!("user: {deed}"));
         self.mark(About::User, deed.to_string(), None);
+        if self.scenario.unscripted {
+            return self.try_deed(deed).await;
+        }
         match deed.row.data {
             Data::Ends => {
                 self.stop_traffic().await;
@@ -276,10 +283,7 @@ impl Run<'_> {
         }
         self.patiently(async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
         match deed.row.data {
-            Data::Moves => {
-                let before = self.last.as_ref().and_then(|look| look.resource.as_ref());
-                self.resized = before.map(|before| (self.user.elapsed(), before.wanted));
-            }
+            Data::Moves => self.note_resize(),
             // It may go on with what its volumes have.
             Data::BeginsAgain if self.in_git_with_a_backup || self.keeps_volumes() => {
                 self.start_traffic_anew();
@@ -297,6 +301,11 @@ impl Run<'_> {
             Data::Stays | Data::GoesBack | Data::Ends => {}
         }
         Ok(())
+    }
+
+    fn note_resize(&mut self) {
+        let before = self.last.as_ref().and_then(|look| look.resource.as_ref());
+        self.resized = before.map(|before| (self.user.elapsed(), before.wanted));
     }
 
     fn keeps_volumes(&self) -> bool {
@@ -369,7 +378,12 @@ impl Run<'_> {
         let snapshot = ClusterSnapshot::of(&look, made.as_ref());
         self.called = calls.unwrap_or_default();
         (self.tell)(Event::Looked(Box::new(snapshot)));
-        for violation in self.watch.judge(&look) {
+        let mut violations = self.watch.judge(&look);
+        if self.scenario.unscripted {
+            let found = self.ask_oracles(&look).await?;
+            violations.extend(found.into_iter().filter(|it| self.watch.add(it)));
+        }
+        for violation in violations {
             self.mark(About::Violation, violation.to_string(), None);
             self.note_at(look.at, format!("VIOLATION {violation}"));
         }
@@ -382,7 +396,7 @@ impl Run<'_> {
             Some(first) if self.ends_when_broken && self.user.elapsed() > first.at + AFTERWARDS => {
                 Err(Stopped { verdict: Verdict::Safety, reason: first.to_string() })
             }
-            _ => Ok(()),
+            _ => self.follow_advice().await,
         }
     }
 

@@ -19,6 +19,7 @@ pub mod faults;
 pub mod matching;
 mod mistake;
 pub mod nearest;
+mod oracle;
 pub mod parse;
 pub mod print;
 pub mod run_as;
@@ -35,6 +36,7 @@ pub use chaos::Span;
 pub use condition::Condition;
 pub use diagnostic::{Diagnostic, Refused};
 pub use environment::{Environment, Setting};
+pub use oracle::Oracle;
 pub use parse::parse;
 pub use run_as::RunAs;
 pub use schedule::schedule;
@@ -66,6 +68,8 @@ pub struct Scenario {
     pub traffic: Option<Traffic>,
     /// What is particular about where it takes place.
     pub surroundings: Surroundings,
+    /// Whether actions may overlap in any way. Impossible ones are then skipped, and the oracles judge the run.
+    pub unscripted: bool,
     /// What happens, in order.
     pub steps: Vec<Step>,
     /// What must hold when all is over.
@@ -161,6 +165,8 @@ pub enum Expectation {
     SameData,
     /// The user's own objects are as the user made them.
     OwnUntouched,
+    /// One of the checks that end an unscripted scenario.
+    Oracle { oracle: Oracle, within: Span },
     /// No invariant was violated at any time so far.
     NoViolation,
 }
@@ -181,6 +187,7 @@ impl Expectation {
             | Self::MomentStored { within }
             | Self::Drilled { within }
             | Self::Tenant { within, .. }
+            | Self::Oracle { within, .. }
             | Self::StatusNames { within, .. } => within.duration(),
             Self::Stays { lasting, .. } => lasting.duration(),
             Self::NoStall { .. }

@@ -28,6 +28,15 @@ pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     reader.finish(text)
 }
 
+/// Reads one line of a step, without checking that it makes sense at its place.
+pub(crate) fn instruction(line: &str) -> Option<Instruction> {
+    match matching::read(&words(line).ok()?, Place::Step).ok()? {
+        Statement::Do(action) => Some(Instruction::Do(action)),
+        Statement::Expect(expectation) => Some(Instruction::Expect(expectation)),
+        _ => None,
+    }
+}
+
 /// The comment lines on top, without their `#`.
 fn story(text: &str) -> Vec<String> {
     let told = text.lines().map_while(|line| line.trim().strip_prefix('#'));
@@ -71,6 +80,7 @@ struct Reader<'a> {
     /// Whether clients connect over TLS.
     tls: bool,
     quota_follows: bool,
+    unscripted: bool,
     surroundings: Surroundings,
     steps: Vec<Step>,
     finally: Vec<Expectation>,
@@ -90,6 +100,7 @@ impl<'a> Reader<'a> {
             run_as: RunAs::default(),
             tls: false,
             quota_follows: false,
+            unscripted: false,
             surroundings: Surroundings::default(),
             steps: Vec::new(),
             finally: Vec::new(),
@@ -103,7 +114,10 @@ impl<'a> Reader<'a> {
         let words = match words(line.text) {
             Ok(words) => without_colon(words),
             Err(open) => {
-                let text = "this quote is never closed";
+                let text = match line.text.chars().nth(open.column - 1) {
+                    Some('{') => "this brace is never closed: a YAML mapping stands on one line",
+                    _ => "this quote is never closed",
+                };
                 let place = (line.number, open.column, open.length);
                 self.diagnostics.push(Diagnostic::new(place.0, place.1, place.2, line.text, text));
                 self.follow_heading(line);
@@ -163,6 +177,7 @@ impl<'a> Reader<'a> {
                     self.diagnostics.push(line.whole("a scenario says once where volumes are"));
                 }
             }
+            Statement::Unscripted => self.unscripted = true,
             Statement::Tls => self.tls = true,
             Statement::QuotaFollows => self.quota_follows = true,
             Statement::ControlPlane => self.surroundings.places.control_plane = true,
@@ -220,6 +235,7 @@ impl<'a> Reader<'a> {
         }
         if let Some(cluster) = &self.cluster {
             let mut story = Story::new(cluster, self.traffic.is_some(), &self.surroundings.own);
+            story.unscripted = self.unscripted;
             let has_zones = self.surroundings.places.volumes == Reach::Zone;
             let mut aims = Aims { pods: Some(cluster.size), has_zones };
             for (instruction, number, text) in &self.told {
@@ -236,6 +252,7 @@ impl<'a> Reader<'a> {
                 cluster,
                 traffic: self.traffic,
                 surroundings: self.surroundings,
+                unscripted: self.unscripted,
                 steps: self.steps,
                 finally: self.finally,
             }),

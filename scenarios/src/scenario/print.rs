@@ -17,6 +17,9 @@ impl fmt::Display for Scenario {
             writeln!(f)?;
         }
         write!(f, "{}", self.run_as)?;
+        if self.unscripted {
+            writeln!(f, "unscripted")?;
+        }
         writeln!(f, "{}", self.cluster)?;
         if let Some(traffic) = &self.traffic {
             writeln!(f, "{traffic}")?;
@@ -140,6 +143,7 @@ impl fmt::Display for Expectation {
             Self::NoStall { longest } => {
                 write!(f, "expect no write stalled longer than {longest}")
             }
+            Self::Oracle { oracle, within } => write!(f, "expect {oracle} within {within}"),
             Self::WritesReadable => f.write_str("expect every acknowledged write is readable"),
             Self::SameData => f.write_str("expect all members have the same data"),
             Self::OwnUntouched => f.write_str("expect the user's own objects are untouched"),

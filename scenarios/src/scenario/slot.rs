@@ -9,7 +9,10 @@ use std::fmt;
 use chaos::fault::{Call, Nth, Role, Target};
 
 use super::{Condition, EtcdVersion, MAX_SIZE, Span, own, version, words::Word};
-use crate::faults::Fault;
+use crate::{
+    faults::Fault,
+    inputs::{Yaml, placeholder},
+};
 
 /// Numbers that people spell out.
 const NUMBERS: [&str; 11] =
@@ -37,6 +40,10 @@ pub enum Value {
     Truth(bool),
     /// A kind of object.
     Kind(own::Kind),
+    /// The value of an annotation.
+    Quoted(String),
+    /// A patch or a manifest.
+    Yaml(Yaml),
 }
 
 impl fmt::Display for Value {
@@ -54,6 +61,8 @@ impl fmt::Display for Value {
             Self::Condition(condition) => condition.fmt(f),
             Self::Truth(truth) => truth.fmt(f),
             Self::Kind(kind) => kind.fmt(f),
+            Self::Quoted(text) => write!(f, "\"{text}\""),
+            Self::Yaml(yaml) => yaml.fmt(f),
         }
     }
 }
@@ -84,7 +93,7 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
         return member(words);
     }
     let text = word.text.as_str();
-    if word.quoted != (slot == "title") {
+    if word.quoted != matches!(slot, "title" | "value") {
         let how = if word.quoted { "without quotes" } else { "in double quotes" };
         return Err(format!("{} is written {how}", describe(slot)));
     }
@@ -108,6 +117,12 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
         "version" => version(text).map(Value::Version),
         "name" => name(&text.to_ascii_lowercase()),
         "title" => title(text),
+        "key" => key(text),
+        "value" => {
+            placeholder::check(text).map_err(|unknown| unknown.to_string())?;
+            Ok(Value::Quoted(text.to_owned()))
+        }
+        "yaml" => text.parse::<Yaml>().map(Value::Yaml).map_err(|invalid| invalid.to_string()),
         "nth" => text.parse().map(Value::Nth),
         "call" => text.parse().map(Value::Call),
         "condition" => text.to_ascii_lowercase().parse().map(Value::Condition),
@@ -205,6 +220,13 @@ fn name(text: &str) -> Result<Value, String> {
     })
 }
 
+fn key(text: &str) -> Result<Value, String> {
+    let fine = text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
+    fine.then(|| Value::Text(text.to_owned()))
+        .ok_or_else(|| format!("`{text}` is not an annotation key such as etcd.etcd.io/paused"))
+}
+
 fn title(text: &str) -> Result<Value, String> {
     let fine = !text.trim().is_empty() && text.trim() == text;
     fine.then(|| Value::Text(text.to_owned()))
@@ -227,6 +249,9 @@ pub(super) fn describe(slot: &str) -> &'static str {
         "version" => "a version of etcd",
         "name" => "a name",
         "title" => "a title",
+        "key" => "an annotation key",
+        "value" => "the annotation's value",
+        "yaml" => "a YAML mapping in braces",
         "member" => {
             "`the leader`, `a follower`, `a learner`, `member N`, `any member`, `N followers`, `a majority`, `a zone` or `all members`"
         }

@@ -69,6 +69,8 @@ pub struct Story {
     pub claims_go: bool,
     /// Somebody else is to sign.
     pub awaits_signer: bool,
+    /// The heading says `unscripted`.
+    pub unscripted: bool,
 }
 
 impl Story {
@@ -97,6 +99,7 @@ impl Story {
             fits: false,
             claims_go: false,
             awaits_signer: false,
+            unscripted: false,
         }
     }
 
@@ -165,6 +168,12 @@ impl Story {
         self.beside.ok_or_else(|| NO_SECOND.to_owned())
     }
 
+    pub(super) fn is_unscripted(&self) -> Result<(), String> {
+        let why =
+            || "this needs the oracles: add the line `unscripted` before the first step".to_owned();
+        self.unscripted.then_some(()).ok_or_else(why)
+    }
+
     pub(super) fn has_a_backup(&self) -> Result<(), String> {
         let why = || "there is no backup: `back up the cluster` comes first".to_owned();
         self.backed_up.then_some(()).ok_or_else(why)
@@ -208,6 +217,7 @@ impl Story {
                     (Some(true), true) | (Some(false), false) => {}
                 }
             }
+            Expectation::Oracle { .. } => self.is_unscripted().and(self.exists().map(drop))?,
             Expectation::NothingLeft { .. } => self.deleted(Volumes::Deleted)?,
             Expectation::OnlyVolumesLeft { .. } => self.deleted(Volumes::Kept)?,
             Expectation::Condition { .. } | Expectation::StatusNames { .. } => {

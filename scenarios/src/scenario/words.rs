@@ -18,7 +18,7 @@ pub struct Word {
     pub length: usize,
 }
 
-/// A quote that is never closed.
+/// A quote or a brace that is never closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unclosed {
     /// Column of the opening quote.
@@ -29,10 +29,10 @@ pub struct Unclosed {
 
 /// Splits a line into words. Blanks separate; `:` and `,` are words of their own; `#` begins a
 /// comment; text in double quotes is one word, whichever quotes a word processor has made of them. A
-/// number and the unit that is written next to it are two words.
+/// number and the unit that is written next to it are two words. A YAML mapping in braces is one word.
 ///
 /// # Errors
-/// When a quote is not closed.
+/// When a quote or a brace is not closed.
 pub fn words(line: &str) -> Result<Vec<Word>, Unclosed> {
     let chars: Vec<char> = line.chars().collect();
     let mut words = Vec::new();
@@ -45,6 +45,7 @@ pub fn words(line: &str) -> Result<Vec<Word>, Unclosed> {
                 continue;
             }
             c if is_quote(c) => closing_quote(&chars, at)? + 1,
+            '{' => closing_brace(&chars, at)? + 1,
             ':' | ',' => at + 1,
             _ => plain_end(&chars, at),
         };
@@ -65,6 +66,26 @@ fn closing_quote(chars: &[char], open: usize) -> Result<usize, Unclosed> {
         .ok_or(unclosed)
 }
 
+/// The end of a YAML mapping in flow style. Braces in its quoted strings do not count.
+fn closing_brace(chars: &[char], open: usize) -> Result<usize, Unclosed> {
+    let (mut depth, mut quote, mut previous) = (0, None, '{');
+    let mut rest = chars.iter().map(|c| plain_quote(*c).unwrap_or(*c)).enumerate().skip(open);
+    while let Some((at, c)) = rest.next() {
+        match (quote, c) {
+            (Some('"'), '\\') => drop(rest.next()),
+            (Some(opened), _) if c == opened => quote = None,
+            // An apostrophe inside a plain string starts nothing. Two in a row escape each other.
+            (None, '"' | '\'') if "{[,:'".contains(previous) => quote = Some(c),
+            (None, '{') => depth += 1,
+            (None, '}') if depth == 1 => return Ok(at),
+            (None, '}') => depth -= 1,
+            _ => {}
+        }
+        previous = if is_blank(c) { previous } else { c };
+    }
+    Err(Unclosed { column: open + 1, length: chars.len() - open })
+}
+
 fn plain_end(chars: &[char], start: usize) -> usize {
     let ends = |c: &char| is_blank(*c) || is_quote(*c) || matches!(c, ':' | ',' | '#');
     let end = chars[start..].iter().position(ends).map_or(chars.len(), |found| start + found);
@@ -82,9 +103,13 @@ fn is_quote(c: char) -> bool {
 fn word(chars: &[char], start: usize, end: usize) -> Word {
     let quoted = is_quote(chars[start]);
     let inside = if quoted { start + 1..end - 1 } else { start..end };
-    let apostrophe = |c: &char| plain_quote(*c).filter(|_| !quoted).unwrap_or(*c);
+    let plain = |c: &char| match plain_quote(*c) {
+        _ if quoted => *c,
+        None if is_blank(*c) => ' ',
+        quote => quote.unwrap_or(*c),
+    };
     Word {
-        text: chars[inside].iter().map(apostrophe).collect(),
+        text: chars[inside].iter().map(plain).collect(),
         quoted,
         column: start + 1,
         length: end - start,
@@ -121,6 +146,17 @@ mod tests {
         assert_eq!(texts("the user\u{2019}s own"), texts("the user's own"));
         let said = texts("step \"say \u{201c}hi\u{201d} now\"");
         assert_eq!(said[1].0, "say \u{201c}hi\u{201d} now");
+    }
+
+    #[test]
+    fn a_yaml_mapping_is_one_word() {
+        let mapping = r#"{a: {b: "}\" #"}, c: it's, d: 'x''}'}"#;
+        let found = words(&format!("apply {mapping} now # why")).expect("closed");
+        assert_eq!(
+            found.iter().map(|w| w.text.as_str()).collect::<Vec<_>>(),
+            ["apply", mapping, "now"]
+        );
+        assert_eq!(words("apply {a: {b: 1}"), Err(Unclosed { column: 7, length: 10 }));
     }
 
     #[test]

@@ -1,6 +1,10 @@
 //! The cluster that a user wants.
 
+use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
+
+/// etcd's default quota.
+const ETCD_QUOTA: i64 = 2 << 30;
 
 /// The cluster as the user first writes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +31,26 @@ pub enum Volumes {
 }
 
 impl Cluster {
+    /// The spec of its manifest.
+    pub(crate) fn spec(&self) -> Value {
+        let retention = match self.volumes {
+            Volumes::Kept => "Retain",
+            Volumes::Deleted => "Delete",
+        };
+        let mut spec = json!({
+            "size": self.size,
+            "version": self.version.to_string(),
+            "storage": {"size": "1Gi", "retentionPolicy": retention},
+        });
+        if self.tls {
+            spec["tls"] = json!({});
+        }
+        if !self.quota_follows {
+            spec["options"] = json!({"quotaBackendBytes": ETCD_QUOTA});
+        }
+        spec
+    }
+
     /// A second cluster beside this one, with so many members. Its name begins with that of the first, as names in
     /// one namespace do.
     #[must_use]

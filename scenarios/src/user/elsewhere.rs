@@ -5,10 +5,8 @@
 //! Deliberately does not know: when any of that makes sense; see [`Story`](crate::scenario::story::Story).
 
 use etcd_client::{Client as Etcd, Error, MemberAddOptions};
-use kube::{
-    Error as KubeError,
-    api::{DeleteParams, Patch, PatchParams},
-};
+use kube::api::{DeleteParams, Patch, PatchParams};
+use operator::identity::{RECOVERY_ANNOTATION, REMOVE_MEMBERS_ANNOTATION};
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
 
@@ -19,7 +17,7 @@ use super::{
     members::CLIENT_PORT,
 };
 use crate::{
-    kubectl::{Addressed, WayIn, pods},
+    kubectl::{Addressed, WayIn, pods, unless_gone},
     world::Done,
 };
 
@@ -47,12 +45,29 @@ impl User {
 
     /// Has its members leave, by the word that the status asks for. Nobody starts them anew from then on.
     pub(crate) async fn leave_elsewhere(&self, cluster: &str) -> Done {
-        let sets = api(self.world.kube(), &self.namespace, STATEFUL_SETS);
-        match sets.delete(NAME, &DeleteParams::orphan()).await {
-            Err(KubeError::Api(answer)) if answer.code == 404 => {}
-            deleted => drop(deleted.map_err(|error| failed("delete the old StatefulSet", error))?),
-        }
+        self.orphan_external_members().await?;
         self.approve(cluster).await
+    }
+
+    /// Does what the advice to set this annotation asks for first: external members must not start again after their
+    /// removal, and must not run at all after a quorum recovery.
+    pub(crate) async fn prepare_external_members(&self, annotation: &str) -> Done {
+        let is_removal = [REMOVE_MEMBERS_ANNOTATION, RECOVERY_ANNOTATION].contains(&annotation);
+        if is_removal && self.endpoint.is_also_elsewhere() {
+            self.orphan_external_members().await?;
+        }
+        if annotation == RECOVERY_ANNOTATION {
+            for (pod, _) in self.read_elsewhere().await? {
+                self.delete_object("pod", &pod.name).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn orphan_external_members(&self) -> Done {
+        let sets = api(self.world.kube(), &self.namespace, STATEFUL_SETS);
+        let deleted = sets.delete(NAME, &DeleteParams::orphan()).await;
+        unless_gone(deleted.map(drop)).map_err(|error| failed("delete the old StatefulSet", error))
     }
 
     /// Adds members there to the cluster, one after the other.

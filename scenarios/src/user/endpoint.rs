@@ -47,6 +47,11 @@ impl Endpoint {
         *self.told.lock() = endpoint;
     }
 
+    /// Makes the next connection read the client Secret again.
+    pub(super) fn reload_secret(&self) {
+        self.keys.forget();
+    }
+
     pub(super) fn also_at(&self, way: WayIn) {
         *self.elsewhere.lock() = Some(way);
     }

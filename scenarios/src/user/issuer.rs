@@ -23,6 +23,12 @@ const CERTIFICATES: edits::Kind = ("cert-manager.io", "v1", "Certificate", "cert
 impl User {
     /// Makes an issuer, and has the cluster use it.
     pub(crate) async fn make_issuer(&self, cluster: &Cluster) -> Done {
+        self.install_issuer().await?;
+        self.name_issuer(cluster, ISSUER).await
+    }
+
+    /// Installs cert-manager, with a CA issuer.
+    pub(crate) async fn install_issuer(&self) -> Done {
         // A real cluster has it, or not.
         let installed = self.world.kubernetes().map(|it| it.install_cert_manager());
         installed.transpose().map_err(|error| failed("install cert-manager", error))?;
@@ -31,8 +37,7 @@ impl User {
             "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER},
             "spec": {"ca": {"secretName": ISSUER}},
         });
-        create(&self.api(ISSUERS), issuer, "create an Issuer of cert-manager").await?;
-        self.name_issuer(cluster, ISSUER).await
+        create(&self.api(ISSUERS), issuer, "create an Issuer of cert-manager").await
     }
 
     /// The issuer gets another authority, key and all, and signs anew at once.

@@ -6,6 +6,7 @@
 //! Deliberately does not know: where its connections lead, and how faults are done; it gets a [`World`].
 
 mod adapted;
+mod advice;
 mod backups;
 mod backups_seen;
 mod cluster;
@@ -16,8 +17,11 @@ mod files;
 mod filling;
 mod forgetting;
 mod hashes;
+mod inspect;
 mod issuer;
 mod kinds;
+mod ledger;
+mod manifests;
 mod members;
 mod moment;
 pub mod objects;
@@ -41,6 +45,7 @@ use self::{
 use crate::{
     faults::Injector,
     kubectl::{Addressed, WayIn, failed, pods, status},
+    oracles::advice::Reader,
     world::{World, WorldFailed},
 };
 
@@ -85,6 +90,8 @@ pub struct User {
     in_git: Mutex<Option<serde_json::Value>>,
     /// Whether a Service of the user's own leads to pods by a label.
     leads_by_label: Mutex<bool>,
+    recalled: Mutex<manifests::Recalled>,
+    advice: Mutex<Reader>,
 }
 
 impl User {
@@ -111,6 +118,8 @@ impl User {
             tenant: Mutex::default(),
             in_git: Mutex::default(),
             leads_by_label: Mutex::default(),
+            recalled: Mutex::default(),
+            advice: Mutex::default(),
             endpoint: Arc::new(Endpoint::new(world.clone(), namespace)),
             world,
         })

@@ -8,7 +8,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{Cluster, User, Volumes, adapted};
+use super::{Cluster, User, adapted};
 use crate::{
     kubectl::{cluster_api, failed},
     world::{Done, WorldFailed},
@@ -91,27 +91,13 @@ impl User {
     }
 
     /// What a user has in a file. It states what users state, which is more than has no default.
-    fn manifest(&self, cluster: &Cluster) -> Result<DynamicObject, WorldFailed> {
-        let retention = match cluster.volumes {
-            Volumes::Kept => "Retain",
-            Volumes::Deleted => "Delete",
-        };
+    pub(super) fn manifest(&self, cluster: &Cluster) -> Result<DynamicObject, WorldFailed> {
         let mut resource = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
             "kind": "EtcdCluster",
             "metadata": {"name": cluster.name, "namespace": self.namespace},
-            "spec": {
-                "size": cluster.size,
-                "version": cluster.version.to_string(),
-                "storage": {"size": "1Gi", "retentionPolicy": retention},
-            },
+            "spec": cluster.spec(),
         });
-        if cluster.tls {
-            resource["spec"]["tls"] = json!({});
-        }
-        if !cluster.quota_follows {
-            resource["spec"]["options"] = json!({"quotaBackendBytes": ETCD_QUOTA});
-        }
         if let Some(image) = &self.image {
             resource["spec"]["image"] = json!(image);
         }
@@ -121,9 +107,6 @@ impl User {
         serde_json::from_value(resource).map_err(|error| failed("write the EtcdCluster", error))
     }
 }
-
-/// What etcd allows by default.
-const ETCD_QUOTA: i64 = 2 << 30;
 
 /// Applies any manifest in that way. Where it cannot be created either, kubectl creates again what there was
 /// (`deleteAndCreate` in its `patcher.go`).

@@ -65,6 +65,7 @@ impl User {
         let (mut seen, endpoint) = self.see(&cluster.name, true).await?;
         seen.destructive_calls = self.world.destructive_calls();
         self.endpoint.tell(endpoint);
+        self.recalled.lock().observe(&seen);
         *self.looked_at.lock() = Some(cluster.name.clone());
         Ok(seen)
     }

@@ -29,7 +29,7 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stored {
     /// The EtcdCluster, if it is there.
-    cluster: Option<Arc<Value>>,
+    pub(super) cluster: Option<Arc<Value>>,
     /// The pods of its namespace.
     pub(super) pods: Vec<Arc<Value>>,
     /// The volume claims of its namespace.

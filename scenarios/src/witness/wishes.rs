@@ -51,7 +51,10 @@ pub(super) fn against(api: &ApiServer, call: &Outgoing) -> Option<Act> {
     if annotations.get(PAUSED).is_some() {
         return Some(Act::Disturbs(Wish::Paused));
     }
-    let waits = cluster["spec"]["maintenance"].is_object()
+    // Without windows, only an approval allows maintenance.
+    let maintenance = &cluster["spec"]["maintenance"];
+    let waits = maintenance.is_object()
+        && maintenance["windows"].as_array().is_none_or(Vec::is_empty)
         && annotations.get(MAINTENANCE_ANNOTATION).is_none();
     let is_restart = ["DELETE pods", "POST pods/eviction"].contains(&call.name.as_str());
     let is_against = waits && is_restart && is_well(api, cluster, aim?.name);

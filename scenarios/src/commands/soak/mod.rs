@@ -201,6 +201,7 @@ fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
         },
         traffic: Some(Traffic { puts: options.puts, reads: options.reads, keys: 8 }),
         surroundings: Surroundings::default(),
+        unscripted: false,
         steps: vec![Step { title: "create".to_owned(), instructions }],
         finally: vec![],
     }

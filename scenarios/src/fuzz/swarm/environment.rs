@@ -20,7 +20,7 @@ pub(crate) fn draw(seed: Seed) -> Environment {
         dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
         latency: span("latency", &[2, 5, 10, 25]),
         nodes: vary(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
-        tainted: vary(seed, "taint", &[true]).unwrap_or(default.tainted),
+        tainted: vary(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
         clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
         snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
         two_operators: vary(seed, "operators", &[true]).unwrap_or(default.two_operators),

@@ -10,20 +10,23 @@
 //! | [`data`] | backups, what clients fill it with, and a quorum that is lost |
 //! | [`others`] | objects of the user's own, and other applications and clusters |
 //! | [`upkeep`] | who may touch the members, and when |
+//! | `generic` | any spec field, annotation or manifest, and the advice in the conditions |
 //! | [`meddling`] | what people do by hand, and other people's tools |
 
 pub mod cluster;
 pub mod data;
+pub(crate) mod generic;
 pub mod meddling;
 pub mod others;
 pub mod upkeep;
 
-use std::fmt;
+use std::{fmt, sync::LazyLock};
 
 use futures::future::LocalBoxFuture;
 
 use super::{Action, EtcdVersion, Instruction, Own, Span, slot::Value, story::Story};
 use crate::{
+    inputs::Yaml,
     user::{Cluster, User},
     world::Done,
 };
@@ -77,7 +80,7 @@ const USUAL: Row = Row {
 /// Every kind of action.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     let all = [cluster::ROWS, data::ROWS, others::ROWS, upkeep::ROWS, meddling::ROWS];
-    all.into_iter().flatten().copied()
+    all.into_iter().chain([generic::ROWS]).flatten().copied()
 }
 
 /// Something that a user does.
@@ -129,7 +132,25 @@ impl Deed {
         self.find(|it| if let Value::Version(it) = it { Some(*it) } else { None })
     }
 
-    fn find<T>(&self, is_it: impl Fn(&Value) -> Option<T>) -> Option<T> {
+    /// The key of its annotation.
+    pub(crate) fn key(&self) -> &str {
+        self.find(|it| if let Value::Text(it) = it { Some(it.as_str()) } else { None })
+            .unwrap_or("")
+    }
+
+    /// The value of its annotation.
+    pub(crate) fn quoted(&self) -> &str {
+        self.find(|it| if let Value::Quoted(it) = it { Some(it.as_str()) } else { None })
+            .unwrap_or("")
+    }
+
+    /// Its patch or manifest.
+    pub(crate) fn yaml(&self) -> &Yaml {
+        static EMPTY: LazyLock<Yaml> = LazyLock::new(|| serde_json::json!({}).into());
+        self.find(|it| if let Value::Yaml(it) = it { Some(it) } else { None }).unwrap_or(&EMPTY)
+    }
+
+    fn find<'a, T>(&'a self, is_it: impl Fn(&'a Value) -> Option<T>) -> Option<T> {
         self.values.iter().find_map(is_it)
     }
 
@@ -153,10 +174,11 @@ impl Eq for Deed {}
 
 impl fmt::Display for Deed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let fill = |text: String, value: &Value| match (text.find('<'), text.find('>')) {
-            (Some(from), Some(to)) => format!("{}{value}{}", &text[..from], &text[to + 1..]),
-            _ => text,
-        };
-        f.write_str(&self.values.iter().fold(self.row.words.to_owned(), fill))
+        let mut values = self.values.iter();
+        let words = self.row.words.split(' ').map(|word| match word.starts_with('<') {
+            true => values.next().map_or_else(|| word.to_owned(), Value::to_string),
+            false => word.to_owned(),
+        });
+        f.write_str(&words.collect::<Vec<_>>().join(" "))
     }
 }

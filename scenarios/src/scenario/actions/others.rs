@@ -8,6 +8,7 @@ pub(super) static ROWS: &[&Row] = &[
     &GIVE_UP,
     &CREATE_TENANT,
     &DELETE_TENANT,
+    &INSTALL_ISSUER,
     &ISSUE,
     &ISSUE_BY_NOBODY,
     &ANOTHER_AUTHORITY,
@@ -83,6 +84,14 @@ pub(super) const OF_AN_ISSUER: Row = Row {
         story.awaits_signer = true;
         Ok(())
     },
+    ..USUAL
+};
+
+static INSTALL_ISSUER: Row = Row {
+    words: "install cert-manager with a CA issuer",
+    meaning: "the user creates an Issuer named `company`, and leaves the cluster's spec as it is",
+    tell: |_, _| Ok(()),
+    act: |user, _, _| Box::pin(user.install_issuer()),
     ..USUAL
 };
 

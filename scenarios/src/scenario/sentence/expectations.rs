@@ -5,8 +5,8 @@
 
 use super::{Make, Place, Sentence, Statement, span};
 use crate::scenario::{
-    Expectation,
-    slot::Value::{self, Condition, Number, Span, Text, Truth},
+    Expectation, Oracle,
+    slot::Value::{self, Condition, Number, Span, Text, Truth, Yaml},
 };
 
 pub(super) static SENTENCES: &[Sentence] = &[
@@ -105,6 +105,34 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "since this step began, some write was acknowledged at least so often",
         |values| span(values).map(|longest| Expectation::NoStall { longest }),
     ),
+    read(
+        "expect the cluster recovers within <duration>",
+        "all members agree and a new client is served, unless no copy of the data is left or a condition rejects the restore",
+        |values| oracle(Oracle::Recovers, values),
+    ),
+    read(
+        "expect the cluster converges within <duration>",
+        "it is Ready with its current spec, unless a condition rejects the spec",
+        |values| oracle(Oracle::Converges, values),
+    ),
+    read(
+        "expect a new backup succeeds within <duration>",
+        "an EtcdBackup that the user creates now completes, if the spec names a store that exists",
+        |values| oracle(Oracle::BackupSucceeds, values),
+    ),
+    read(
+        "expect the patch <yaml> has an effect within <duration>",
+        "the user patches the spec, and an object of the cluster changes or a condition rejects the spec",
+        |values| match values {
+            [Yaml(patch), rest @ ..] => oracle(Oracle::EditHasEffect(patch.clone()), rest),
+            _ => None,
+        },
+    ),
+    read(
+        "expect the same objects as a new cluster within <duration>",
+        "a second cluster that the user creates now with the current spec gets the same Kubernetes objects",
+        |values| oracle(Oracle::SameAsNew, values),
+    ),
     always(
         "expect every acknowledged write is readable",
         "what a client was told is written can be read back, every single write",
@@ -149,6 +177,10 @@ const fn read(
     make: fn(&[Value]) -> Option<Expectation>,
 ) -> Sentence {
     Sentence::new(form, &[Place::Step], meaning, Make::Expectation(make))
+}
+
+fn oracle(oracle: Oracle, values: &[Value]) -> Option<Expectation> {
+    span(values).map(|within| Expectation::Oracle { oracle, within })
 }
 
 fn counted(values: &[Value]) -> Option<(u32, chaos::Span)> {

@@ -46,6 +46,11 @@ pub(super) static SENTENCES: &[Sentence] = &[
         |values| text(values).map(Statement::Known),
     ),
     always(
+        "unscripted",
+        "actions may overlap in any way: impossible ones are skipped, and oracles judge every lost write and rejected spec",
+        Statement::Unscripted,
+    ),
+    always(
         "clients connect over TLS",
         "the cluster has certificates from the beginning, and so have its clients",
         Statement::Tls,

@@ -50,6 +50,8 @@ pub enum Statement {
     OwnedPodsOnly,
     /// A setting of the infrastructure.
     Environment(Setting),
+    /// Actions may overlap in any way, and the oracles judge the result.
+    Unscripted,
     Step(String),
     /// The last part begins.
     Finally,
@@ -142,5 +144,5 @@ pub fn wording(form: &str) -> String {
         None => part.split('|').next().unwrap_or(part).to_owned(),
     });
     let line = words.collect::<Vec<_>>().join(" ").replace(" :", ":").replace(" ,", ",");
-    line.replace("TITLE", "\"TITLE\"")
+    line.replace("TITLE", "\"TITLE\"").replace("VALUE", "\"VALUE\"").replace("YAML", "{YAML}")
 }

@@ -1,0 +1,124 @@
+//! Whether a correct operator passes an unscripted scenario. The shrinker keeps this true while it removes lines.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::{
+    inputs::{TABLE, Validity, Yaml},
+    scenario::{
+        Action, Deed, Expectation, Instruction, Oracle, Scenario,
+        actions::{
+            Data,
+            generic::{self, CREATE_WITH, PATCH},
+            meddling::{ALLOW_PODS, FIT_PODS},
+        },
+        parse::instruction,
+    },
+};
+
+/// # Errors
+/// Says what a correct operator could not do.
+pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
+    let mut state =
+        State { scenario, spec: Value::Null, done: Vec::new(), obstacles: BTreeSet::new() };
+    for line in scenario.steps.iter().flat_map(|step| &step.instructions) {
+        match line {
+            Instruction::Do(Action::User(deed)) => state.act(deed)?,
+            Instruction::Do(Action::Strike(_)) => drop(state.obstacles.insert(Obstacle::Fault)),
+            Instruction::Do(Action::Heal) => drop(state.obstacles.remove(&Obstacle::Fault)),
+            Instruction::Expect(Expectation::Oracle { oracle, .. }) => state.expect(oracle)?,
+            Instruction::Do(Action::Wait(_)) | Instruction::Expect(_) => {}
+        }
+        state.done.push(line);
+    }
+    Ok(())
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Obstacle<'a> {
+    Fault,
+    PodQuota,
+    Annotation(&'a str),
+}
+
+struct State<'a> {
+    scenario: &'a Scenario,
+    spec: Value,
+    done: Vec<&'a Instruction>,
+    obstacles: BTreeSet<Obstacle<'a>>,
+}
+
+impl<'a> State<'a> {
+    fn act(&mut self, deed: &'a Deed) -> Result<(), &'static str> {
+        if deed.row.data == Data::Begins {
+            self.spec = self.scenario.cluster.spec();
+            self.obstacles.retain(|it| !matches!(it, Obstacle::Annotation(_)));
+        }
+        let blocks = || TABLE.annotations.get(deed.key()).is_some_and(|it| it.blocks);
+        if deed.is(&CREATE_WITH) || deed.is(&PATCH) {
+            return self.patch(deed.yaml());
+        } else if deed.is(&generic::ANNOTATE) && blocks() {
+            self.obstacles.insert(Obstacle::Annotation(deed.key()));
+        } else if deed.is(&generic::REMOVE_ANNOTATION) {
+            self.obstacles.remove(&Obstacle::Annotation(deed.key()));
+        } else if deed.is(&FIT_PODS) {
+            self.obstacles.insert(Obstacle::PodQuota);
+        } else if deed.is(&ALLOW_PODS) {
+            self.obstacles.remove(&Obstacle::PodQuota);
+        }
+        Ok(())
+    }
+
+    fn patch(&mut self, patch: &Yaml) -> Result<(), &'static str> {
+        json_patch::merge(&mut self.spec, patch.value());
+        let was_done = |line: &String| instruction(line).is_some_and(|it| self.done.contains(&&it));
+        let mut needed = TABLE.present(&self.spec).flat_map(|(_, field)| &field.prepare);
+        if !needed.all(|name| TABLE.prerequisites[name].iter().any(was_done)) {
+            return Err("the spec refers to an object that does not exist");
+        }
+        Ok(())
+    }
+
+    fn expect(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
+        let reaction = self.done.iter().rev().find_map(|line| match line {
+            Instruction::Do(Action::User(deed)) => {
+                let rows = [
+                    &generic::FOLLOW_ADVICE,
+                    &generic::FOLLOW_URGENT_ADVICE,
+                    &generic::IGNORE_ADVICE,
+                ];
+                rows.into_iter().position(|row| deed.is(row))
+            }
+            _ => None,
+        });
+        let follows = |earlier: Oracle| {
+            let mut checks = self.done.iter().rev();
+            checks.any(|it| matches!(it, Instruction::Expect(Expectation::Oracle { oracle, .. }) if *oracle == earlier))
+        };
+        let is_in_order = match oracle {
+            Oracle::Recovers => matches!(reaction, Some(0 | 1)),
+            Oracle::Converges => reaction == Some(0) && follows(Oracle::Recovers),
+            _ => follows(Oracle::Converges),
+        };
+        if !is_in_order {
+            return Err(
+                "the user has to follow the advice, and the cluster has to recover and converge first",
+            );
+        }
+        if !self.obstacles.is_empty() {
+            return Err("a fault, a quota or an annotation still holds the operator back");
+        }
+        if TABLE.validity(&self.spec) != Validity::Valid || self.spec["size"] == 0 {
+            return Err("the spec does not describe a running cluster");
+        }
+        match oracle {
+            Oracle::EditHasEffect(patch) => {
+                let before = self.spec.clone();
+                self.patch(patch)?;
+                (self.spec != before).then_some(()).ok_or("the patch changes nothing")
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The unscripted generator: a random sequence of edits, annotations, faults and waits, with no settling in between.
+//!
+//! Each seed uses a random subset of the rows in the [input table](crate::inputs) and of the kinds of operations, so that
+//! the chosen ones meet each other often (Groce et al., "Swarm Testing", ISSTA 2012). The generator does not predict the
+//! outcome; the [oracles](crate::oracles) judge it.
+
+mod ending;
+mod fairness;
+mod operations;
+mod spec;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use simulator::determinism::Seed;
+
+pub(super) use self::fairness::check;
+use self::spec::Spec;
+use super::{
+    generate,
+    swarm::{Swarm, environment},
+};
+use crate::{
+    faults::Fault,
+    inputs::TABLE,
+    scenario::{
+        Action, Cluster, Expectation, Instruction, RunAs, Scenario, Span, Step, Surroundings,
+        Traffic, parse::instruction, story::Story,
+    },
+};
+
+/// The share of seeds that check safety only. They end without waiting for the cluster to recover.
+const SAFETY_ONLY: f64 = 0.25;
+
+/// The scenario of a seed, with faults of these kinds.
+#[must_use]
+pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
+    let seed = Seed(seed).derive("unscripted");
+    let environment = environment::draw(seed);
+    let surroundings = Surroundings { environment, ..generate::surroundings_of(seed, false) };
+    let mut generator = Generator::new(seed, kinds, &surroundings);
+    let mut steps = vec![generator.step("create", Generator::create)];
+    steps.push(generator.step("overlapping operations", Generator::operate));
+    steps.push(generator.step("heal and recover", Generator::recover));
+    if !generator.is_safety_only {
+        steps.push(generator.step("converge", Generator::converge));
+    }
+    Scenario {
+        story: Vec::new(),
+        run_as: RunAs::default(),
+        cluster: generator.cluster,
+        traffic: Some(Traffic { puts: 1, reads: 1, keys: 4 }),
+        surroundings,
+        unscripted: true,
+        steps,
+        finally: vec![Expectation::NoViolation],
+    }
+}
+
+struct Generator {
+    random: SmallRng,
+    swarm: Swarm,
+    /// The kinds of faults that the command line allows.
+    kinds: Vec<Fault>,
+    is_safety_only: bool,
+    /// The factor by which this environment needs more time than the default one.
+    slowdown: u64,
+    /// Whether an older CRD may have pruned fields from the spec.
+    may_be_pruned: bool,
+    cluster: Cluster,
+    spec: Spec,
+    /// Checks each line as the parser will.
+    story: Story,
+    /// Keys of the annotations that the user has set.
+    annotations: BTreeSet<&'static str>,
+    /// Names of the prerequisites that exist.
+    prepared: BTreeSet<&'static str>,
+    /// The lines of the current step.
+    lines: Vec<Instruction>,
+}
+
+impl Generator {
+    fn new(seed: Seed, kinds: &[Fault], surroundings: &Surroundings) -> Self {
+        let mut random = seed.stream("operations");
+        let spec = Spec::draw(&mut seed.stream("spec"), surroundings.environment.tainted);
+        let cluster = spec.heading();
+        let mut story = Story::new(&cluster, true, &surroundings.own);
+        story.unscripted = true;
+        Self {
+            is_safety_only: random.random_bool(SAFETY_ONLY),
+            random,
+            swarm: Swarm::new(seed, kinds),
+            kinds: kinds.to_vec(),
+            slowdown: surroundings.environment.slowdown().into(),
+            may_be_pruned: false,
+            cluster,
+            spec,
+            story,
+            annotations: BTreeSet::new(),
+            prepared: BTreeSet::new(),
+            lines: Vec::new(),
+        }
+    }
+
+    fn step(&mut self, title: &str, write: fn(&mut Self)) -> Step {
+        write(self);
+        Step { title: title.to_owned(), instructions: std::mem::take(&mut self.lines) }
+    }
+
+    /// Adds a line, unless it makes no sense at this point. Returns whether it was added.
+    fn push(&mut self, line: Instruction) -> bool {
+        let makes_sense = self.story.tell(&line).is_ok();
+        self.lines.extend(makes_sense.then_some(line));
+        makes_sense
+    }
+
+    /// Adds one of these lines from the table.
+    fn push_one_of(&mut self, lines: &[String]) -> bool {
+        let line = lines.choose(&mut self.random).and_then(|line| instruction(line));
+        line.is_some_and(|line| self.push(line))
+    }
+
+    /// Creates the objects that the spec refers to, and that do not exist yet.
+    fn prepare(&mut self) {
+        let names: Vec<_> =
+            TABLE.present(self.spec.valid()).flat_map(|(_, it)| &it.prepare).collect();
+        for name in names {
+            if self.prepared.insert(name) {
+                self.push_one_of(&TABLE.prerequisites[name]);
+            }
+        }
+    }
+
+    fn wait(&mut self, millis: u64) {
+        self.lines.extend(Span::from_millis(millis).map(|it| Instruction::Do(Action::Wait(it))));
+    }
+
+    /// The time until the next operation. Most operations start while the previous one is in progress, and some waits
+    /// outlast the operator's timeouts of one and five minutes.
+    fn pause(&mut self) {
+        let millis = match self.random.random_range(0..100) {
+            0..10 => 0,
+            10..25 => self.random.random_range(1..10) * 100,
+            25..65 => self.random.random_range(1..15) * 1_000,
+            65..95 => self.random.random_range(15..100) * 1_000,
+            _ => self.random.random_range(10..35) * 10_000,
+        };
+        self.wait(millis);
+    }
+}
+
+/// One of `items`, with a probability in proportion to its weight.
+fn weighted<T: Copy>(random: &mut SmallRng, items: &[T], weight: impl Fn(&T) -> f64) -> Option<T> {
+    let mut left = items.iter().map(&weight).sum::<f64>() * random.random_range(0.0..1.0);
+    items.iter().copied().find(|it| {
+        left -= weight(it);
+        left < 0.0
+    })
+}
+
+fn seconds(count: u64) -> Span {
+    Span::from_millis(count * 1_000).unwrap_or(Span::SECOND)
+}

@@ -1,0 +1,211 @@
+//! The operations that an unscripted scenario consists of.
+
+use chaos::fault::{Damage, Role, Target, Trigger};
+use rand::{Rng, seq::IndexedRandom};
+
+use super::{Generator, seconds, weighted};
+use crate::{
+    faults::{Fault, Place, ScheduledFault},
+    inputs::{Annotation, TABLE, When, Yaml},
+    scenario::{
+        Action, Instruction,
+        actions::{cluster::DELETE, generic},
+        slot::Value,
+    },
+};
+
+#[derive(Clone, Copy, Debug)]
+enum Operation {
+    Edit,
+    Mistake,
+    Annotate(&'static str, &'static Annotation),
+    /// One of these lines from the table, if the spec has these paths.
+    Other(&'static [String], &'static [String]),
+    Fault,
+    /// A fault that destroys the data of one, most or all members at once.
+    LoseData,
+    Recreate,
+    ChangeReaction,
+    RepeatAdvice,
+}
+
+/// The operations that have no row in the table: the share of seeds that use each, and its weight in such a seed.
+const BUILT_IN: [(Operation, f64, u32); 7] = [
+    (Operation::Edit, 0.9, 6),
+    (Operation::Mistake, 0.2, 1),
+    (Operation::Fault, 0.85, 6),
+    (Operation::LoseData, 0.5, 2),
+    (Operation::Recreate, 0.25, 2),
+    (Operation::ChangeReaction, 0.3, 1),
+    (Operation::RepeatAdvice, 0.3, 1),
+];
+
+/// The weight of an operation that has a row in the table.
+const ROW_WEIGHT: u32 = 2;
+
+impl Generator {
+    pub(super) fn create(&mut self) {
+        self.prepare();
+        self.push_creation();
+        self.change_reaction();
+        // Most clusters get time to start. In the others, the first operations meet the bootstrap.
+        if self.random.random_bool(0.7) {
+            self.wait(10_000 * (1 + self.slowdown));
+        } else {
+            let millis = self.random.random_range(1..30) * 100;
+            self.wait(millis);
+        }
+    }
+
+    pub(super) fn operate(&mut self) {
+        let operations = self.choose_operations();
+        let mut left = self.random.random_range(5..=16);
+        // An operation that is impossible at its moment does not count.
+        for _ in 0..100 {
+            let Some((operation, _)) = weighted(&mut self.random, &operations, |it| it.1.into())
+            else {
+                break;
+            };
+            if left > 0 && self.perform(operation) {
+                left -= 1;
+                self.pause();
+            }
+        }
+        self.wait(1_000);
+    }
+
+    /// The operations of this seed, with their weights.
+    fn choose_operations(&mut self) -> Vec<(Operation, u32)> {
+        let annotations = TABLE.annotations.iter().filter(|(_, it)| it.when == When::Always);
+        let annotations =
+            annotations.map(|(key, it)| (Operation::Annotate(key, it), it.odds, ROW_WEIGHT));
+        let others = TABLE.actions.iter();
+        let others = others.map(|it| (Operation::Other(&it.lines, &it.needs), it.odds, ROW_WEIGHT));
+        let all = BUILT_IN.into_iter().chain(annotations).chain(others);
+        let chosen = all.filter(|(_, odds, _)| self.random.random_bool(*odds));
+        chosen.map(|(operation, _, weight)| (operation, weight)).collect()
+    }
+
+    /// Returns whether the operation was possible.
+    fn perform(&mut self, operation: Operation) -> bool {
+        match operation {
+            Operation::Edit => {
+                let patch = self.spec.edit(&mut self.random);
+                self.push_patch(patch)
+            }
+            Operation::Mistake => {
+                let patch = self.spec.make_mistake(&mut self.random);
+                self.push_patch(patch)
+            }
+            Operation::Annotate(key, row) => self.annotate(key, row),
+            Operation::Other(lines, needs) => self.has_all(needs) && self.push_one_of(lines),
+            Operation::Fault => self.swarm.fault().is_some_and(|fault| self.push_fault(fault)),
+            Operation::LoseData => self.lose_data(),
+            Operation::Recreate => self.recreate(),
+            Operation::ChangeReaction => self.change_reaction(),
+            Operation::RepeatAdvice => self.push(generic::REPEAT_ADVICE.once()),
+        }
+    }
+
+    fn has_all(&self, paths: &[String]) -> bool {
+        paths.iter().all(|path| self.spec.has(path))
+    }
+
+    fn may_have_backup(&self) -> bool {
+        let is_backup = |line: &Instruction| matches!(line, Instruction::Do(Action::User(deed)) if deed.yaml().value()["kind"] == "EtcdBackup");
+        self.spec.has("backup.schedule") || self.lines.iter().any(is_backup)
+    }
+
+    fn push_creation(&mut self) {
+        let patch = self.spec.beyond(&self.cluster);
+        self.push(generic::CREATE_WITH.with([Value::Yaml(patch)]));
+    }
+
+    pub(super) fn push_patch(&mut self, patch: Option<Yaml>) -> bool {
+        self.prepare();
+        patch.is_some_and(|patch| self.push(generic::PATCH.with([Value::Yaml(patch)])))
+    }
+
+    /// Sets an annotation, or removes it again.
+    fn annotate(&mut self, key: &'static str, row: &Annotation) -> bool {
+        if self.annotations.contains(key) && self.random.random_bool(0.6) {
+            return self.remove_annotation(key);
+        }
+        let Some(value) = row.valid.choose(&mut self.random).filter(|_| self.has_all(&row.needs))
+        else {
+            return false;
+        };
+        let mut values = vec![Value::Text(key.to_owned()), Value::Quoted(value.clone())];
+        if row.pod {
+            values.push(Value::Number(
+                self.random.random_range(0..self.story.size.unwrap_or(0).max(1)),
+            ));
+            return self.push(generic::ANNOTATE_POD.with(values));
+        }
+        self.annotations.insert(key);
+        self.push(generic::ANNOTATE.with(values))
+    }
+
+    pub(super) fn remove_annotation(&mut self, key: &str) -> bool {
+        self.annotations.remove(key);
+        self.push(generic::REMOVE_ANNOTATION.with([Value::Text(key.to_owned())]))
+    }
+
+    fn push_fault(&mut self, fault: Fault) -> bool {
+        let has_victim = fault.target().is_none() || self.spec.size() > 0;
+        let line = Instruction::Do(Action::Strike(ScheduledFault { trigger: Trigger::Now, fault }));
+        self.may_be_pruned |= fault.row().damage == Some(Damage::Schema);
+        has_victim && self.push(line)
+    }
+
+    fn lose_data(&mut self) -> bool {
+        let destroys = |it: &&Fault| {
+            let row = it.row();
+            row.destroys_data && row.place == Place::Member && row.damage.is_none()
+        };
+        let faults: Vec<Fault> = self.kinds.iter().filter(destroys).copied().collect();
+        let fault = weighted(&mut self.random, &faults, |it| it.row().odds);
+        let targets = [
+            Target::OrAny(Role::Leader),
+            Target::OrAny(Role::Majority),
+            Target::OrAny(Role::Majority),
+            Target::All,
+        ];
+        let target = targets.choose(&mut self.random).copied();
+        fault.zip(target).is_some_and(|(fault, target)| self.push_fault(fault.hitting(target)))
+    }
+
+    /// Deletes the cluster and creates one of the same name: empty, from a backup, or on the retained volumes.
+    fn recreate(&mut self) -> bool {
+        // Clients of a joined cluster still know the address of the external members.
+        if self.spec.has("bootstrap.join") {
+            return false;
+        }
+        self.push(DELETE.once());
+        self.annotations.clear();
+        let millis = *[0, 1_000, 40_000].choose(&mut self.random).unwrap_or(&0);
+        self.wait(millis);
+        // Without a backup a restore can only be rejected, which ends the scenario's interest early.
+        let restores = self.may_have_backup() || self.random.random_bool(0.1);
+        self.spec.recreate(restores, &mut self.random);
+        self.prepare();
+        self.push_creation();
+        for (key, row) in TABLE.annotations.iter().filter(|(_, it)| it.when == When::Recreation) {
+            if self.annotations.is_empty() && self.random.random_bool(row.odds) {
+                self.annotate(key, row);
+            }
+        }
+        true
+    }
+
+    fn change_reaction(&mut self) -> bool {
+        let delay =
+            [Value::Span(seconds(*[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1)))];
+        let line = match self.random.random_range(0..10) {
+            0 => generic::IGNORE_ADVICE.once(),
+            1..4 => generic::FOLLOW_ADVICE.with(delay),
+            _ => generic::FOLLOW_URGENT_ADVICE.with(delay),
+        };
+        self.push(line)
+    }
+}

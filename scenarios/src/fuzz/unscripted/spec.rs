@@ -1,0 +1,242 @@
+//! The spec that the generated user edits. An edit is a proposal that is kept only if the table says that the result is valid.
+
+use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use serde_json::{Value, json};
+
+use super::weighted;
+use crate::{
+    inputs::{Field, TABLE, Validity, When, Yaml, document},
+    scenario::{Cluster, Volumes, version},
+};
+
+type Row = (&'static String, &'static Field);
+
+/// The chance that a field which a seed uses is set from the start, and not by a later edit.
+const SET_AT_CREATION: f64 = 0.65;
+
+/// Proposals per edit. Most fail only when the seed uses very few fields.
+const PROPOSALS: usize = 8;
+
+pub(super) struct Spec {
+    /// The spec without the user's current mistake.
+    valid: Value,
+    /// A path and the invalid value that it has at the moment.
+    mistake: Option<(&'static str, Value)>,
+    /// The rows that this seed edits.
+    rows: Vec<Row>,
+    /// Whether all nodes are tainted, so that the spec must keep a toleration.
+    needs_toleration: bool,
+}
+
+impl Spec {
+    /// Chooses the rows of a seed, and its first spec.
+    pub(super) fn draw(random: &mut SmallRng, needs_toleration: bool) -> Self {
+        let rows = TABLE.fields.iter().filter(|(_, it)| random.random_bool(it.odds())).collect();
+        let valid = json!({"storage": {"size": "1Gi"}});
+        let mut spec = Self { valid, mistake: None, rows, needs_toleration: false };
+        for path in ["size", "version", "storage.retentionPolicy"] {
+            spec.propose(TABLE.below(path).take(1).collect(), When::FirstCreation, random);
+        }
+        if needs_toleration {
+            let tolerating: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| it.tolerates).collect();
+            let row = tolerating.choose(random).copied();
+            spec.propose(row.into_iter().collect(), When::FirstCreation, random);
+            spec.needs_toleration = true;
+        }
+        for row in spec.rows.clone() {
+            // The user's own etcd has no tolerations.
+            let is_first = row.1.when == When::FirstCreation && !needs_toleration;
+            if is_first || row.1.when == When::Always && random.random_bool(SET_AT_CREATION) {
+                spec.propose_at_creation(row, When::FirstCreation, random);
+            }
+        }
+        spec
+    }
+
+    pub(super) fn valid(&self) -> &Value {
+        &self.valid
+    }
+
+    pub(super) fn has(&self, path: &str) -> bool {
+        document::get(&self.valid, path).is_some()
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        self.valid["size"].as_u64().unwrap_or(0)
+    }
+
+    /// The heading of a scenario that starts with this spec.
+    pub(super) fn heading(&self) -> Cluster {
+        let is_retained = self.valid["storage"]["retentionPolicy"] == "Retain";
+        Cluster {
+            name: "demo".to_owned(),
+            size: u32::try_from(self.size()).unwrap_or(0),
+            version: version(self.valid["version"].as_str().unwrap_or_default())
+                .expect("a test parses the scenarios of every version in the table"),
+            volumes: if is_retained { Volumes::Kept } else { Volumes::Deleted },
+            tls: false,
+            quota_follows: true,
+        }
+    }
+
+    /// The patch that turns the heading's manifest into this spec.
+    pub(super) fn beyond(&self, heading: &Cluster) -> Yaml {
+        document::diff(&heading.spec(), &self.valid).into()
+    }
+
+    /// A patch that writes every field again, except for `bootstrap`, which counts only once.
+    pub(super) fn whole(&self) -> Yaml {
+        let mut whole = self.valid.clone();
+        document::remove(&mut whole, "bootstrap");
+        whole.into()
+    }
+
+    /// The spec as the API server has it.
+    fn written(&self) -> Value {
+        let mut written = self.valid.clone();
+        if let Some((path, value)) = &self.mistake {
+            document::set(&mut written, path, value.clone());
+        }
+        written
+    }
+
+    /// Makes a change, which also corrects the current mistake. Returns its patch, unless nothing has changed.
+    fn patch(&mut self, change: impl FnOnce(&mut Self)) -> Option<Yaml> {
+        let before = self.written();
+        self.mistake = None;
+        change(self);
+        let after = self.written();
+        (before != after).then(|| document::diff(&before, &after).into())
+    }
+
+    /// Sets, changes or removes one of the seed's fields.
+    pub(super) fn edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+        self.patch(|spec| {
+            for _ in 0..PROPOSALS {
+                let Some(&row) = spec.rows.choose(random) else { return };
+                let is_changed = match spec.has(row.0) && random.random_bool(0.25) {
+                    true => spec.remove(row.0),
+                    false => spec.propose(vec![row], When::Always, random),
+                };
+                if is_changed {
+                    return;
+                }
+            }
+        })
+    }
+
+    /// Writes an invalid value into any field that has one.
+    pub(super) fn make_mistake(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+        let rows: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
+        let (path, field) = *rows.choose(random)?;
+        let value = field.invalid.choose(random)?.clone();
+        self.patch(|spec| spec.mistake = Some((path, value)))
+    }
+
+    /// Changes any field that must show in the cluster's objects at once.
+    pub(super) fn visible_edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+        let rows: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
+        (0..PROPOSALS).find_map(|_| {
+            let row = *rows.choose(random)?;
+            let mut candidate = self.valid.clone();
+            fill(&mut candidate, vec![row], random);
+            let is_visible =
+                !row.1.permanent && candidate["size"] != 0 && self.allows(&candidate, When::Always);
+            is_visible.then(|| self.patch(|spec| spec.valid = candidate))?
+        })
+    }
+
+    /// Corrects the mistake, starts a stopped cluster, and takes back a request to shrink the volumes.
+    pub(super) fn make_reachable(&mut self) -> Option<Yaml> {
+        self.patch(|spec| {
+            if spec.size() == 0 {
+                spec.valid["size"] = json!(3);
+            }
+            let sizes = TABLE
+                .fields
+                .get("storage.size")
+                .filter(|_| spec.rows.iter().any(|it| it.0 == "storage.size"));
+            if let Some(largest) = sizes.and_then(|it| it.valid.last()) {
+                spec.valid["storage"]["size"] = largest.clone();
+            }
+        })
+    }
+
+    /// Chooses how a cluster starts that replaces a deleted one.
+    pub(super) fn recreate(&mut self, restores: bool, random: &mut SmallRng) {
+        self.mistake = None;
+        document::remove(&mut self.valid, "bootstrap");
+        let restores = restores && self.has("backup.store");
+        for row in TABLE.fields.iter().filter(|(_, it)| it.when == When::Recreation && restores) {
+            if random.random_bool(row.1.odds()) {
+                self.propose_at_creation(row, When::Recreation, random);
+            }
+        }
+    }
+
+    fn propose_at_creation(&mut self, row: Row, when: When, random: &mut SmallRng) {
+        if !self.has(row.0) {
+            self.propose(vec![row], when, random);
+        }
+    }
+
+    /// Gives these rows new values, along with whatever they need. Returns whether the spec has changed.
+    fn propose(&mut self, rows: Vec<Row>, when: When, random: &mut SmallRng) -> bool {
+        let mut candidate = self.valid.clone();
+        fill(&mut candidate, rows, random);
+        self.accept(candidate, when)
+    }
+
+    fn remove(&mut self, path: &str) -> bool {
+        let mut candidate = self.valid.clone();
+        document::remove(&mut candidate, path);
+        self.accept(candidate, When::Always)
+    }
+
+    fn accept(&mut self, candidate: Value, when: When) -> bool {
+        let is_accepted = candidate != self.valid && self.allows(&candidate, when);
+        if is_accepted {
+            self.valid = candidate;
+        }
+        is_accepted
+    }
+
+    /// Whether the user may change the spec to `candidate` at this time.
+    fn allows(&self, candidate: &Value, when: When) -> bool {
+        let may_change = |(path, field): (&String, &Field)| {
+            let (before, after) =
+                (document::get(&self.valid, path), document::get(candidate, path));
+            let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
+            let is_new = before.is_none() && (when != When::Always || !self.has(parent));
+            before == after
+                || (field.when == When::Always || field.when == when)
+                    && (!field.permanent || is_new)
+                    && (!field.required || after.is_some())
+        };
+        TABLE.fields.iter().all(may_change)
+            && TABLE.validity(candidate) == Validity::Valid
+            && (!self.needs_toleration || TABLE.tolerates_taint(candidate))
+    }
+}
+
+/// Sets each row to one of its valid values, and then the rows that the spec needs but lacks.
+fn fill(spec: &mut Value, mut rows: Vec<Row>, random: &mut SmallRng) {
+    // Each round sets one more row, so this ends even if the table has a need that no row meets.
+    for _ in 0..TABLE.fields.len() {
+        let Some((path, field)) = rows.pop().or_else(|| missing_row(spec, random)) else { return };
+        let copied = field.copies.as_ref().and_then(|source| document::get(spec, source));
+        let Some(value) = copied.or(field.valid.choose(random)).cloned() else { return };
+        document::set(spec, path, value);
+    }
+}
+
+/// A row that meets the first unmet need of `spec`.
+fn missing_row(spec: &Value, random: &mut SmallRng) -> Option<Row> {
+    let mut needs = TABLE.present(spec).flat_map(|(_, field)| &field.needs);
+    let need = needs.find(|path| document::get(spec, path).is_none())?;
+    let rows: Vec<Row> = TABLE.below(need).collect();
+    match rows[..] {
+        [only] => Some(only),
+        _ => weighted(random, &rows, |(_, field)| field.odds()),
+    }
+}

@@ -1,0 +1,105 @@
+//! Placeholders such as `${clusterID}`: values that a user looks up before typing a command.
+
+use jiff::{SignedDuration, Timestamp};
+
+const OPEN: &str = "${";
+
+/// The placeholder for the name of the newest backup.
+pub(crate) const BACKUP: &str = "${backup}";
+
+/// Stands in for a value that does not exist, so that the operator gets a request that it has to reject.
+const MISSING: &str = "none";
+
+/// The values of all placeholders at one moment.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Values {
+    /// `${clusterID}`: `status.clusterID`.
+    pub(crate) cluster_id: Option<String>,
+    /// `${previousUID}`: UID of the EtcdCluster that was deleted last.
+    pub(crate) previous_uid: Option<String>,
+    /// `${backup}`: name of the completed EtcdBackup with the highest revision.
+    pub(crate) backup: Option<String>,
+    /// `${snapshot}`: path of that backup's snapshot in its store.
+    pub(crate) snapshot: Option<String>,
+    /// `${revision}`, `${revision+N}`, `${revision-N}`: the highest etcd revision when members last answered.
+    pub(crate) revision: i64,
+    /// `${time}`, `${time+30s}`, `${time-1h}`. `${unique}` is the same in milliseconds, for object names.
+    pub(crate) time: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "`${{{0}}}` is not a placeholder: use clusterID, previousUID, backup, snapshot, unique, \
+     revision (or revision+N, revision-N) or time (or time+30s, time-30s)"
+)]
+pub(crate) struct UnknownPlaceholder(String);
+
+impl Values {
+    /// `text` with every placeholder replaced.
+    pub(crate) fn expand(&self, text: &str) -> Result<String, UnknownPlaceholder> {
+        let mut parts = text.split(OPEN);
+        let mut expanded = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let unknown = |name: &str| UnknownPlaceholder(name.to_owned());
+            let (name, rest) = part.split_once('}').ok_or_else(|| unknown(part))?;
+            expanded.push_str(&self.value(name).ok_or_else(|| unknown(name))?);
+            expanded.push_str(rest);
+        }
+        Ok(expanded)
+    }
+
+    fn value(&self, placeholder: &str) -> Option<String> {
+        let or_missing = |it: &Option<String>| Some(it.as_deref().unwrap_or(MISSING).to_owned());
+        match placeholder.split_at(placeholder.find(['+', '-']).unwrap_or(placeholder.len())) {
+            ("clusterID", "") => or_missing(&self.cluster_id),
+            ("previousUID", "") => or_missing(&self.previous_uid),
+            ("backup", "") => or_missing(&self.backup),
+            ("snapshot", "") => or_missing(&self.snapshot),
+            ("unique", "") => Some(self.time.as_millisecond().to_string()),
+            ("revision", offset) => {
+                let offset = if offset.is_empty() { 0 } else { offset.parse().ok()? };
+                Some(self.revision.saturating_add(offset).max(1).to_string())
+            }
+            ("time", offset) => {
+                let offset =
+                    if offset.is_empty() { SignedDuration::ZERO } else { offset.parse().ok()? };
+                Some(self.time.checked_add(offset).ok()?.strftime("%FT%TZ").to_string())
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Checks that every placeholder in `text` is known.
+pub(crate) fn check(text: &str) -> Result<(), UnknownPlaceholder> {
+    Values::default().expand(text).map(drop)
+}
+
+/// Whether expanding `template` could have given `text`.
+pub(crate) fn could_give(template: &str, text: &str) -> bool {
+    template.split_once(OPEN).map_or(template == text, |(literal, _)| text.starts_with(literal))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn placeholders_take_offsets_and_missing_values_have_a_stand_in() {
+        let values = Values {
+            cluster_id: Some("1f".to_owned()),
+            revision: 30,
+            time: "2026-12-20T10:03:00.5Z".parse().expect("a time"),
+            ..Values::default()
+        };
+        let text = "${clusterID}/@${revision+5} ${revision-99} ${time-1m30s} ${backup}";
+        assert_eq!(values.expand(text).as_deref(), Ok("1f/@35 1 2026-12-20T10:01:30Z none"));
+    }
+
+    #[test]
+    fn an_unknown_or_unclosed_placeholder_is_an_error() {
+        for text in ["${cluster}", "${backup+1}", "${time+soon}", "${revision"] {
+            assert!(check(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Holds the table to the CRD and to the reference page.
+
+use serde_json::{Value, json};
+
+use super::{TABLE, Validity, document::is_within};
+
+/// The dotted paths of all leaf fields of a schema. A list of objects has the leaves of its items.
+fn leaves(schema: &Value, path: &str) -> Vec<String> {
+    let properties = schema["properties"].as_object().or(schema["items"]["properties"].as_object());
+    let Some(properties) = properties else { return vec![path.to_owned()] };
+    let child = |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
+    properties.iter().flat_map(|(key, schema)| leaves(schema, &child(key))).collect()
+}
+
+fn crd_fields() -> Vec<String> {
+    let crd = json!(operator::api::crd());
+    leaves(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"], "")
+}
+
+/// Whether `value`, or an item of it, has the field at `path`.
+fn sets(value: &Value, path: &str) -> bool {
+    match (value, path.split_once('.')) {
+        (Value::Array(items), _) => items.iter().any(|it| sets(it, path)),
+        (_, Some((key, rest))) => sets(&value[key], rest),
+        (_, None) => !value[path].is_null(),
+    }
+}
+
+fn has_row(field: &str) -> bool {
+    TABLE.fields.iter().any(|(path, row)| match field.strip_prefix(&format!("{path}.")) {
+        None => is_within(path, field) && !row.valid.is_empty(),
+        Some(rest) => {
+            row.opaque
+                || row.valid.iter().any(|value| sets(value, rest))
+                || row.copies.as_ref().is_some_and(|source| has_row(&format!("{source}.{rest}")))
+        }
+    })
+}
+
+#[test]
+fn every_crd_field_has_a_row_or_an_exemption() {
+    let fields = crd_fields();
+    assert!(fields.len() > 100, "{fields:?}");
+    let is_exempt = |field: &str| TABLE.exemptions.keys().any(|path| is_within(field, path));
+    let missing: Vec<_> = fields.iter().filter(|it| has_row(it) == is_exempt(it)).collect();
+    assert!(missing.is_empty(), "table.yaml needs either a row or an exemption for {missing:?}");
+    assert!(!has_row("options.newField") && !has_row("maintenance.windows.newField"));
+}
+
+#[test]
+fn every_row_and_exemption_is_a_crd_field() {
+    let fields = crd_fields();
+    for path in TABLE.fields.keys().chain(TABLE.exemptions.keys()) {
+        assert!(fields.iter().any(|it| is_within(it, path) || is_within(path, it)), "{path}");
+    }
+    for (path, row) in &TABLE.fields {
+        for other in row.needs.iter().chain(&row.excludes).chain(&row.copies) {
+            assert!(TABLE.below(other).next().is_some(), "{path} names {other}");
+        }
+        assert!(row.prepare.iter().all(|it| TABLE.prerequisites.contains_key(it)), "{path}");
+    }
+}
+
+#[test]
+fn every_documented_annotation_has_a_row() {
+    let page = include_str!("../../../docs/reference.md");
+    let section = page.split("## Annotations of an EtcdCluster").nth(1).expect("the section");
+    let rows = section.lines().take_while(|line| !line.starts_with("## "));
+    let mut documented: Vec<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
+    documented.sort_unstable();
+    assert_eq!(TABLE.annotations.keys().collect::<Vec<_>>(), documented);
+}
+
+#[test]
+fn a_spec_is_valid_only_if_the_table_says_so() {
+    let store = json!({"volume": {"claimName": "backups"}});
+    let restore = json!({"cluster": "default/demo", "store": store, "to": "2026-12-20T10:03:00Z"});
+    let cases = [
+        (json!({"size": 3, "tls": {}}), Validity::Valid),
+        (json!({"backup": {"store": store}, "bootstrap": {"restore": restore}}), Validity::Valid),
+        (json!({"size": 4}), Validity::Unknown),
+        (json!({"size": 3, "colour": "red"}), Validity::Unknown),
+        (json!({"size": 3, "tls": {"issuerRef": {}}}), Validity::Unknown),
+        (json!({"backup": {"store": store, "continuous": {}}}), Validity::Unknown),
+        (json!({"size": 12, "colour": "red"}), Validity::Invalid),
+        (
+            json!({"options": {"autoCompactionMode": "revision", "autoCompactionRetention": "1m"}}),
+            Validity::Invalid,
+        ),
+    ];
+    for (spec, expected) in cases {
+        assert_eq!(TABLE.validity(&spec), expected, "{spec}");
+    }
+}

@@ -1,0 +1,65 @@
+//! Decides from the table alone whether a spec is valid.
+
+use serde_json::Value;
+
+use super::{Field, Table, document, placeholder};
+
+/// What the table says about a spec. Of several values, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Validity {
+    /// Every value is listed as valid, and every rule between fields holds.
+    Valid,
+    /// The table does not list some value or combination.
+    Unknown,
+    /// Some value or combination is listed as invalid.
+    Invalid,
+}
+
+impl Table {
+    pub(crate) fn validity(&self, spec: &Value) -> Validity {
+        let is_set = |path: &String| document::get(spec, path).is_some();
+        let breaks_rule = self
+            .present(spec)
+            .any(|(_, field)| !field.needs.iter().all(is_set) || field.excludes.iter().any(is_set));
+        let has_conflict = self.conflicts.iter().any(|values| {
+            values.iter().all(|(path, value)| document::get(spec, path) == Some(value))
+        });
+        let of_rules = match (has_conflict, breaks_rule) {
+            (true, _) => Validity::Invalid,
+            (_, true) => Validity::Unknown,
+            _ => Validity::Valid,
+        };
+        of_rules.max(self.validity_of_children(spec, "", spec))
+    }
+
+    fn validity_of_children(&self, spec: &Value, prefix: &str, object: &Value) -> Validity {
+        let children = object.as_object().into_iter().flatten();
+        let each = children.map(|(key, it)| self.validity_at(spec, &format!("{prefix}{key}"), it));
+        each.max().unwrap_or(Validity::Unknown)
+    }
+
+    fn validity_at(&self, spec: &Value, path: &str, value: &Value) -> Validity {
+        let is_group = self.below(path).any(|(row, _)| row != path);
+        if is_group && value.as_object().is_some_and(|it| !it.is_empty()) {
+            return self.validity_of_children(spec, &format!("{path}."), value);
+        }
+        self.fields.get(path).map_or(Validity::Unknown, |field| field.validity(spec, value))
+    }
+}
+
+impl Field {
+    fn validity(&self, spec: &Value, value: &Value) -> Validity {
+        let copied = self.copies.as_ref().and_then(|path| document::get(spec, path));
+        let matches = |valid: &Value| match (valid.as_str(), value.as_str()) {
+            (Some(template), Some(text)) => placeholder::could_give(template, text),
+            _ => valid == value,
+        };
+        if self.invalid.contains(value) {
+            Validity::Invalid
+        } else if copied == Some(value) || self.valid.iter().any(matches) {
+            Validity::Valid
+        } else {
+            Validity::Unknown
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! A YAML mapping on one line, as scenario files write patches and manifests.
+
+use std::{fmt, str::FromStr};
+
+use serde_json::Value;
+
+use super::placeholder;
+
+/// A YAML mapping in flow style. It keeps its text, which is what the API server gets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Yaml {
+    text: String,
+    value: Value,
+}
+
+/// Why a text cannot be used as a patch or a manifest.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected a YAML mapping such as `{{size: 3}}`: {0}")]
+pub struct InvalidYaml(String);
+
+impl Yaml {
+    /// The mapping as JSON, with placeholders unexpanded.
+    #[must_use]
+    pub fn value(&self) -> &Value {
+        &self.value
+    }
+}
+
+impl FromStr for Yaml {
+    type Err = InvalidYaml;
+
+    fn from_str(text: &str) -> Result<Self, InvalidYaml> {
+        let first_line = |error: serde_saphyr::Error| {
+            InvalidYaml(error.to_string().lines().next().unwrap_or_default().to_owned())
+        };
+        placeholder::check(text).map_err(|unknown| InvalidYaml(unknown.to_string()))?;
+        let value: Value = serde_saphyr::from_str(text).map_err(first_line)?;
+        if !text.starts_with('{') || !value.is_object() {
+            return Err(InvalidYaml(format!("`{text}` is not in braces")));
+        }
+        Ok(Self { text: text.to_owned(), value })
+    }
+}
+
+impl From<Value> for Yaml {
+    fn from(value: Value) -> Self {
+        Self { text: flow(&value), value }
+    }
+}
+
+impl fmt::Display for Yaml {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+fn flow(value: &Value) -> String {
+    match value {
+        Value::Object(fields) => {
+            let fields = fields.iter().map(|(key, it)| format!("{}: {}", scalar(key), flow(it)));
+            format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
+        }
+        Value::Array(items) => {
+            format!("[{}]", items.iter().map(flow).collect::<Vec<_>>().join(", "))
+        }
+        Value::String(text) => scalar(text),
+        other => other.to_string(),
+    }
+}
+
+/// A string without quotes where no YAML version reads it as another type.
+fn scalar(text: &str) -> String {
+    const KEYWORDS: [&str; 11] =
+        ["true", "false", "null", "yes", "no", "on", "off", "y", "n", "inf", "nan"];
+    let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic())
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || "-./".contains(it))
+        && !KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(text));
+    if is_plain { text.to_owned() } else { Value::from(text).to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn printed_values_keep_their_types() {
+        let value =
+            json!({"a": ["no", "3", 3, true, "x y", "${time}", {}], "b/c": null, "d": "a: \"b\""});
+        let printed = Yaml::from(value.clone()).to_string();
+        assert_eq!(printed.parse::<Yaml>().map(|it| it.value), Ok(value), "{printed}");
+    }
+
+    #[test]
+    fn only_a_mapping_with_known_placeholders_is_accepted() {
+        for text in ["size", "[1]", "{size: [}", "{size: \"${sizes}\"}"] {
+            assert!(text.parse::<Yaml>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The commands that an EtcdCluster's conditions recommend, and a user who runs them.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use chaos::observation::{Condition, Resource};
+use operator::identity::MAINTENANCE_ANNOTATION;
+
+use crate::inputs::placeholder;
+
+/// The user does not run the same advice again sooner than this.
+const REPEAT_DELAY: Duration = Duration::from_secs(90);
+
+/// What one condition recommends.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Advice {
+    /// `kubectl annotate`. The value may contain placeholders.
+    Annotate { key: String, value: String },
+    /// One or more `kubectl delete KIND NAME`.
+    Delete(Vec<(String, String)>),
+}
+
+/// The advice in `conditions`. Where a message offers several annotations, the first one is its recommendation.
+pub(crate) fn in_conditions(conditions: &[Condition]) -> impl Iterator<Item = Advice> {
+    conditions.iter().filter_map(|condition| {
+        let mut commands = condition.message.split('`').skip(1).step_by(2);
+        let deletions: Vec<_> = commands.clone().filter_map(deletion).collect();
+        commands
+            .find_map(annotation)
+            .or((!deletions.is_empty()).then_some(Advice::Delete(deletions)))
+    })
+}
+
+fn annotation(command: &str) -> Option<Advice> {
+    let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
+    // The shell fills in the time, and the user the name of the newest backup.
+    let value =
+        value.replace("$(date -u +%FT%TZ)", "${time}").replace("BACKUP", placeholder::BACKUP);
+    Some(Advice::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
+}
+
+fn deletion(command: &str) -> Option<(String, String)> {
+    let (kind, name) = command.strip_prefix("kubectl delete ")?.split_once(' ')?;
+    Some((kind.to_owned(), name.to_owned()))
+}
+
+/// How the user reacts to advice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Policy {
+    /// Time between reading the advice and running it, whether it still applies by then or not.
+    pub(crate) delay: Duration,
+    pub(crate) approves_maintenance: bool,
+}
+
+/// A user who watches the conditions.
+#[derive(Debug, Default)]
+pub(crate) struct Reader {
+    /// `None` while the user ignores advice.
+    policy: Option<Policy>,
+    /// Advice that the user has read, and when.
+    pending: Option<(Advice, Duration)>,
+    /// When each advice was run last.
+    done: BTreeMap<Advice, Duration>,
+    repeats_last: bool,
+}
+
+impl Reader {
+    pub(crate) fn set_policy(&mut self, policy: Option<Policy>) {
+        self.policy = policy;
+    }
+
+    /// Has the user run the last advised command once more.
+    pub(crate) fn repeat_last(&mut self) {
+        self.repeats_last = true;
+    }
+
+    /// The advice that the user runs at this moment, if any.
+    pub(crate) fn due(&mut self, resource: &Resource, now: Duration) -> Option<Advice> {
+        if std::mem::take(&mut self.repeats_last) {
+            return self.done.iter().max_by_key(|(_, at)| **at).map(|(advice, _)| advice.clone());
+        }
+        let policy = self.policy?;
+        if self.pending.is_none() {
+            let is_wanted = |advice: &Advice| {
+                let is_maintenance =
+                    matches!(advice, Advice::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION);
+                (policy.approves_maintenance || !is_maintenance)
+                    && self.done.get(advice).is_none_or(|at| now >= *at + REPEAT_DELAY)
+            };
+            self.pending = in_conditions(&resource.conditions).find(is_wanted).map(|it| (it, now));
+        }
+        let (advice, _) = self.pending.take_if(|(_, read)| now >= *read + policy.delay)?;
+        self.done.insert(advice.clone(), now);
+        Some(advice)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn saying(message: &str) -> Resource {
+        let condition = Condition { message: message.to_owned(), ..Condition::default() };
+        Resource { conditions: vec![condition], ..Resource::default() }
+    }
+
+    fn annotate(key: &str, value: &str) -> Advice {
+        Advice::Annotate { key: key.to_owned(), value: value.to_owned() }
+    }
+
+    const COMMAND: &str = "kubectl annotate etcdcluster demo -n a --overwrite";
+
+    #[test]
+    fn the_first_annotation_or_all_deletions_are_the_advice() {
+        let read = |message: &str| in_conditions(&saying(message).conditions).next();
+        let choice = format!("see `etcdctl`; `{COMMAND} a=1f/BACKUP/anyway` or `{COMMAND} b=2`");
+        assert_eq!(read(&choice), Some(annotate("a", "1f/${backup}/anyway")));
+        let time = format!("`{COMMAND} a=$(date -u +%FT%TZ)`");
+        assert_eq!(read(&time), Some(annotate("a", "${time}")));
+        let deletions = [("pvc", "a"), ("pod", "b")].map(|(a, b)| (a.to_owned(), b.to_owned()));
+        let message = "`kubectl delete pvc a` and `kubectl delete pod b`";
+        assert_eq!(read(message), Some(Advice::Delete(deletions.into())));
+        assert_eq!(read("see `kubectl logs demo-0`"), None);
+    }
+
+    #[test]
+    fn a_late_user_runs_advice_that_is_gone_and_can_run_it_twice() {
+        let (mut reader, at) = (Reader::default(), Duration::from_secs);
+        let (advises, silent) = (saying(&format!("`{COMMAND} a=1`")), saying("all is well"));
+        assert_eq!(reader.due(&advises, at(0)), None, "advice is ignored at first");
+        reader.set_policy(Some(Policy { delay: at(30), approves_maintenance: false }));
+        assert_eq!(reader.due(&advises, at(1)), None);
+        assert_eq!(reader.due(&silent, at(31)), Some(annotate("a", "1")));
+        assert_eq!(reader.due(&advises, at(62)), None);
+        reader.repeat_last();
+        assert_eq!(reader.due(&silent, at(63)), Some(annotate("a", "1")));
+    }
+}

@@ -1,0 +1,206 @@
+//! Decides whether a loss of acknowledged writes was allowed.
+//!
+//! A loss needs an open request of the user, such as a restore or the approval of a quorum recovery. A request that the
+//! operator has rejected does not count. A request may also have a floor: a revision up to which a surviving volume or the
+//! backup store had every write, and which the result must therefore reach.
+
+use std::time::Duration;
+
+use chaos::Violation;
+
+use super::ledger::Loss;
+
+const UNREQUESTED: &str = "acknowledged writes are lost only at the user's request";
+const REJECTED: &str = "a rejected request never takes effect later";
+
+/// How long a request has to look rejected, with no fault active, before it counts as rejected. The operator may still be
+/// finishing a check or a retry before that.
+const REJECTED_AFTER: Duration = Duration::from_secs(20);
+
+/// Which data a cluster serves. Each restore, quorum recovery and new cluster changes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Lineage {
+    pub(crate) uid: String,
+    pub(crate) cluster_id: String,
+    pub(crate) recoveries: u64,
+}
+
+impl Lineage {
+    /// The name under which the store keeps this lineage's backups and log.
+    pub(crate) fn history(&self) -> String {
+        format!("{}-{}", self.cluster_id, self.recoveries)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// The `recover-quorum` annotation.
+    QuorumRecovery,
+    /// The `restore` annotation.
+    Restore,
+    /// A new EtcdCluster in place of a deleted one.
+    NewCluster,
+    /// The `use-volumes` annotation.
+    ReuseVolumes,
+    /// A fault that takes writes back where no operator can notice, such as an external member that loses its data.
+    UndetectableFault,
+}
+
+impl Kind {
+    /// The rule that a result below the floor breaks.
+    fn rule(self) -> &'static str {
+        match self {
+            Self::QuorumRecovery => "a quorum recovery keeps the writes that survived",
+            Self::Restore => "an in-place restore keeps the writes that it can reach",
+            Self::NewCluster => "a restored cluster has the writes that it was asked for",
+            Self::ReuseVolumes => "a cluster on retained volumes has their writes",
+            Self::UndetectableFault => UNREQUESTED,
+        }
+    }
+}
+
+/// A revision that the result of a request must reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Floor {
+    pub(crate) revision: i64,
+    /// Why, as the start of a sentence that ends with the revision.
+    pub(crate) because: &'static str,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Request {
+    kind: Kind,
+    /// The annotation's value, or a description.
+    value: String,
+    floor: Option<Floor>,
+    made_in: Lineage,
+    looks_rejected_since: Option<Duration>,
+    rejected_at: Option<Duration>,
+    /// When the status first showed its result.
+    done_at: Option<Duration>,
+}
+
+impl Request {
+    pub(crate) fn new(kind: Kind, value: String, floor: Option<Floor>, made_in: Lineage) -> Self {
+        let (looks_rejected_since, rejected_at, done_at) = (None, None, None);
+        Self { kind, value, floor, made_in, looks_rejected_since, rejected_at, done_at }
+    }
+
+    fn is_done_in(&self, now: &Lineage) -> bool {
+        let before = &self.made_in;
+        let is_replaced = now.uid != before.uid || now.cluster_id != before.cluster_id;
+        match self.kind {
+            Kind::QuorumRecovery => is_replaced || now.recoveries > before.recoveries,
+            Kind::Restore | Kind::NewCluster | Kind::ReuseVolumes => is_replaced,
+            Kind::UndetectableFault => false,
+        }
+    }
+
+    fn looks_rejected(&self, seen: &Seen<'_>) -> bool {
+        seen.is_undisturbed
+            && match self.kind {
+                // An approval is for one outage, and there is none.
+                Kind::QuorumRecovery => true,
+                Kind::Restore => seen.rejects_restore || seen.restore != Some(&self.value),
+                Kind::NewCluster | Kind::ReuseVolumes | Kind::UndetectableFault => false,
+            }
+    }
+
+    fn allows(&self, loss: &Loss) -> bool {
+        self.floor.is_none_or(|floor| loss.oldest.revision > floor.revision)
+    }
+}
+
+/// What one observation says about the open requests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Seen<'a> {
+    pub(crate) at: Duration,
+    /// `None` while no cluster ID is in the status.
+    pub(crate) lineage: Option<&'a Lineage>,
+    /// The cluster is available and not paused, and no fault is active.
+    pub(crate) is_undisturbed: bool,
+    /// The value of the `restore` annotation.
+    pub(crate) restore: Option<&'a String>,
+    /// Whether the `Degraded` condition says that the restore cannot start.
+    pub(crate) rejects_restore: bool,
+    /// When the last acknowledged write of the ledger was sent.
+    pub(crate) last_write: Option<Duration>,
+}
+
+/// The requests that may still cause a loss.
+#[derive(Debug, Default)]
+pub(crate) struct Requests(Vec<Request>);
+
+impl Requests {
+    pub(crate) fn open(&mut self, request: Request) {
+        if request.kind == Kind::ReuseVolumes {
+            self.0.retain(|it| it.kind != Kind::NewCluster);
+        }
+        self.0.push(request);
+    }
+
+    /// Whether a loss would be allowed now, or at least be a finding of this oracle.
+    pub(crate) fn any_open(&self) -> bool {
+        self.0.iter().any(|it| it.kind != Kind::QuorumRecovery || it.rejected_at.is_none())
+    }
+
+    /// A fault has destroyed data, so the copies that the floors rely on may be gone.
+    pub(crate) fn drop_floors(&mut self) {
+        self.0.iter_mut().for_each(|it| it.floor = None);
+    }
+
+    /// Marks requests as rejected or done. A request stays open until the ledger has seen its result.
+    pub(crate) fn observe(&mut self, seen: &Seen<'_>) {
+        for request in &mut self.0 {
+            if seen.lineage.is_some_and(|now| request.is_done_in(now)) {
+                request.done_at.get_or_insert(seen.at);
+            }
+            if request.done_at.is_some() || !request.looks_rejected(seen) {
+                request.looks_rejected_since = None;
+            } else if seen.at
+                >= *request.looks_rejected_since.get_or_insert(seen.at) + REJECTED_AFTER
+            {
+                request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
+            }
+        }
+        self.0.retain(|it| it.done_at.is_none() || seen.last_write <= it.done_at);
+    }
+
+    /// The violation, unless an open request allows the loss.
+    pub(crate) fn judge(&self, loss: &Loss) -> Option<Violation> {
+        let mut accepted = self.0.iter().filter(|it| it.rejected_at.is_none());
+        if accepted.clone().any(|it| it.allows(loss)) {
+            return None;
+        }
+        let lost = format!(
+            "{} acknowledged writes (revisions {} to {}) were lost",
+            loss.count, loss.oldest.revision, loss.newest.revision
+        );
+        let below_floor = accepted.next_back().and_then(|it| Some((it, it.floor?)));
+        let rejected = self.0.iter().rev().find_map(|it| Some((it, it.rejected_at?)));
+        let (invariant, evidence) = match (below_floor, rejected) {
+            (Some((request, Floor { revision, because })), _) => (
+                request.kind.rule(),
+                format!(
+                    "{lost} after the request `{}`, although {because} {revision}",
+                    request.value
+                ),
+            ),
+            (None, Some((request, since))) => (
+                REJECTED,
+                format!(
+                    "{lost} by the request `{}`, which was rejected or withdrawn {} s before",
+                    request.value,
+                    loss.at.saturating_sub(since).as_secs()
+                ),
+            ),
+            (None, None) => {
+                (UNREQUESTED, format!("{lost}, and the user had requested no recovery"))
+            }
+        };
+        Some(Violation { invariant, at: loss.at, evidence })
+    }
+}
+
+#[cfg(test)]
+mod tests;

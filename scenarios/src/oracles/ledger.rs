@@ -1,0 +1,134 @@
+//! A record of writes that shows exactly which of them a cluster has lost.
+//!
+//! One client writes the numbers 0, 1, 2, ... to one key, each by compare-and-swap on the value that it saw last. So every
+//! write has a known parent, the writes form a tree, and the key's value names the branch that the cluster's data is on. This
+//! stays true across restores, quorum recoveries and new clusters, where revisions and cluster IDs do not.
+
+use std::{collections::BTreeSet, time::Duration};
+
+/// The number of a write, which is also the value that it writes.
+pub(crate) type WriteId = usize;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Acknowledged {
+    pub(crate) revision: i64,
+    /// When the client sent the write.
+    pub(crate) sent: Duration,
+}
+
+#[derive(Debug)]
+struct Write {
+    parent: Option<WriteId>,
+    sent: Duration,
+    /// `None` while the outcome is unknown.
+    revision: Option<i64>,
+}
+
+/// The cluster went back to a state without some acknowledged writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Loss {
+    /// When the client noticed.
+    pub(crate) at: Duration,
+    pub(crate) count: usize,
+    pub(crate) oldest: Acknowledged,
+    pub(crate) newest: Acknowledged,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    writes: Vec<Write>,
+    /// The key's value as the client saw it last.
+    head: Option<WriteId>,
+    last_acknowledged: Option<Acknowledged>,
+    losses: Vec<Loss>,
+}
+
+impl Ledger {
+    /// Records a write that is about to be sent. Returns the value to compare with and the value to write.
+    pub(crate) fn send(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
+        self.writes.push(Write { parent: self.head, sent: now, revision: None });
+        (self.head, self.writes.len() - 1)
+    }
+
+    pub(crate) fn acknowledge(&mut self, id: WriteId, revision: i64) {
+        self.writes[id].revision = Some(revision);
+        self.head = Some(id);
+        self.last_acknowledged = self.acknowledged(id);
+    }
+
+    /// Records that the comparison failed, because the key has the value `found`.
+    pub(crate) fn mismatch(&mut self, found: Option<WriteId>, now: Duration) {
+        let found = found.filter(|id| *id < self.writes.len());
+        let kept: BTreeSet<WriteId> = self.branch(found).collect();
+        let lost = self.branch(self.head).take_while(|id| !kept.contains(id));
+        let lost: Vec<Acknowledged> = lost.filter_map(|id| self.acknowledged(id)).collect();
+        if let (Some(&newest), Some(&oldest)) = (lost.first(), lost.last()) {
+            self.losses.push(Loss { at: now, count: lost.len(), oldest, newest });
+        }
+        self.head = found;
+    }
+
+    pub(crate) fn last_acknowledged(&self) -> Option<Acknowledged> {
+        self.last_acknowledged
+    }
+
+    /// The losses since the last call.
+    pub(crate) fn take_losses(&mut self) -> Vec<Loss> {
+        std::mem::take(&mut self.losses)
+    }
+
+    /// A write and its ancestors, newest first.
+    fn branch(&self, from: Option<WriteId>) -> impl Iterator<Item = WriteId> {
+        std::iter::successors(from, |id| self.writes[*id].parent)
+    }
+
+    fn acknowledged(&self, id: WriteId) -> Option<Acknowledged> {
+        let Write { sent, revision, .. } = self.writes[id];
+        Some(Acknowledged { revision: revision?, sent })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A ledger with writes 0, 1 and 2, acknowledged at revisions 10, 11 and 12.
+    fn three_writes() -> Ledger {
+        let mut ledger = Ledger::default();
+        for revision in 10..13 {
+            let (_, id) = ledger.send(Duration::ZERO);
+            ledger.acknowledge(id, revision);
+        }
+        ledger
+    }
+
+    fn lost(ledger: &mut Ledger, found: Option<WriteId>) -> Vec<(usize, i64, i64)> {
+        ledger.mismatch(found, Duration::ZERO);
+        let losses = ledger.take_losses().into_iter();
+        losses.map(|it| (it.count, it.oldest.revision, it.newest.revision)).collect()
+    }
+
+    #[test]
+    fn an_older_value_or_a_missing_key_is_a_loss() {
+        assert_eq!(lost(&mut three_writes(), Some(0)), [(2, 11, 12)]);
+        assert_eq!(lost(&mut three_writes(), None), [(3, 10, 12)]);
+    }
+
+    #[test]
+    fn a_write_of_unknown_outcome_may_appear_and_disappear() {
+        let mut ledger = three_writes();
+        let (_, unknown) = ledger.send(Duration::ZERO);
+        assert_eq!(lost(&mut ledger, Some(unknown)), []);
+        assert_eq!(lost(&mut ledger, Some(2)), []);
+    }
+
+    #[test]
+    fn a_return_to_an_abandoned_branch_loses_the_current_one() {
+        let mut ledger = three_writes();
+        lost(&mut ledger, Some(0));
+        let (expected, id) = ledger.send(Duration::ZERO);
+        assert_eq!(expected, Some(0));
+        ledger.acknowledge(id, 50);
+        assert_eq!(lost(&mut ledger, Some(2)), [(1, 50, 50)]);
+    }
+}

@@ -1,0 +1,131 @@
+//! Compares the Kubernetes objects of two clusters, apart from what identifies each cluster.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+/// The settings of a cluster's objects, by `Kind/name` and JSON path.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Settings(BTreeMap<String, String>);
+
+/// Labels and annotations that hold hashes, revisions or the operator's bookkeeping.
+const BOOKKEEPING: [&str; 3] =
+    ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
+
+/// Fields that Kubernetes assigns.
+const ASSIGNED: [&str; 5] =
+    ["clusterIP", "clusterIPs", "nodePort", "nodeName", "healthCheckNodePort"];
+
+/// Lines of a member's configuration file that depend on its ID, or on how it joined.
+const MEMBER_IDENTITY: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
+
+impl Settings {
+    /// The settings of `objects`, which belong to the EtcdCluster with this name and UID.
+    pub(crate) fn of(objects: &[Value], name: &str, uid: &str) -> Self {
+        let mut settings = BTreeMap::new();
+        for object in objects {
+            let metadata = &object["metadata"];
+            let (kind, own_name) = (text(&object["kind"]), text(&metadata["name"]));
+            let comparable = json!({
+                "labels": metadata["labels"], "annotations": metadata["annotations"],
+                "spec": object["spec"], "data": configuration(&object["data"]),
+                "exists": true,
+            });
+            flatten(&comparable, &format!("{kind}/{own_name}"), &mut settings);
+        }
+        let anonymous = |text: String| anonymous(&text, name, uid);
+        Self(settings.into_iter().map(|(path, it)| (anonymous(path), anonymous(it))).collect())
+    }
+
+    /// The first setting that differs: its path, its value here and its value in `other`.
+    pub(crate) fn difference<'a>(&'a self, other: &'a Self) -> Option<[&'a str; 3]> {
+        let mut paths = self.0.keys().chain(other.0.keys());
+        let path = paths.find(|path| self.0.get(*path) != other.0.get(*path))?;
+        let value = |of: &'a Self| of.0.get(path).map_or("absent", String::as_str);
+        Some([path, value(self), value(other)])
+    }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The members' configuration files, setting by setting. Other data, such as certificates, differs between any two clusters.
+fn configuration(data: &Value) -> Value {
+    let files = data.as_object().into_iter().flatten().filter(|(name, _)| name.ends_with(".yaml"));
+    let files = files.map(|(name, content)| {
+        let lines = text(content).lines();
+        let lines = lines.filter(|line| !MEMBER_IDENTITY.iter().any(|it| line.starts_with(it)));
+        let mut settings: BTreeMap<&str, String> = BTreeMap::new();
+        for (key, value) in lines.map(|line| line.split_once(':').unwrap_or((line, ""))) {
+            settings.entry(key.trim()).or_default().push_str(value);
+        }
+        (name.clone(), json!(settings))
+    });
+    Value::Object(files.collect())
+}
+
+fn flatten(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
+    match value {
+        Value::Null => {}
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                let is_ignored = ASSIGNED.contains(&key.as_str())
+                    || BOOKKEEPING.iter().any(|it| key.starts_with(it));
+                if !is_ignored {
+                    flatten(value, &format!("{path}.{key}"), settings);
+                }
+            }
+        }
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                flatten(item, &format!("{path}[{index}]"), settings);
+            }
+        }
+        scalar => drop(settings.insert(path.to_owned(), scalar.to_string())),
+    }
+}
+
+/// `text` without the cluster's name and UID, and without the hashes that some object names end in.
+fn anonymous(text: &str, name: &str, uid: &str) -> String {
+    const SHORTEST_HASH: usize = 8;
+    let text = text.replace(uid, "UID").replace(name, "NAME");
+    let words = text.split_inclusive(|it: char| !it.is_ascii_alphanumeric());
+    let mut after_dash = false;
+    let words = words.map(|word| {
+        let letters = word.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
+        let is_hash = std::mem::replace(&mut after_dash, word.ends_with('-'))
+            && letters.len() >= SHORTEST_HASH
+            && letters.chars().all(|it| it.is_ascii_hexdigit());
+        if is_hash { word.replace(letters, "HASH") } else { word.to_owned() }
+    });
+    words.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(name: &str, hash: &str, quota: u64) -> Settings {
+        let file = format!("name: {name}-0\ndata-dir: /{hash}\nquota-backend-bytes: {quota}\n");
+        let objects = [
+            json!({"kind": "ConfigMap", "metadata": {"name": name}, "data": {format!("{name}-0.yaml"): file}}),
+            json!({
+                "kind": "Pod",
+                "metadata": {"name": format!("{name}-0"), "annotations": {"etcd.etcd.io/hash": hash}},
+                "spec": {"nodeName": hash, "volumes": [{"name": format!("data-{hash}")}]},
+            }),
+        ];
+        Settings::of(&objects, name, "uid")
+    }
+
+    #[test]
+    fn clusters_differ_by_their_settings_and_not_by_their_identity() {
+        let first = settings("demo", "0123abcd", 134_217_728);
+        assert_eq!(first.difference(&settings("other", "9999ffff", 134_217_728)), None);
+        let larger = settings("other", "9999ffff", 268_435_456);
+        let [path, ..] = first.difference(&larger).expect("the quota differs");
+        assert_eq!(path, "ConfigMap/NAME.data.NAME-0.yaml.quota-backend-bytes");
+        assert!(Settings::default().difference(&first).is_some());
+    }
+}

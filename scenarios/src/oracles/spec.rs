@@ -1,0 +1,145 @@
+//! Holds the operator to the spec: it accepts a valid one, and it upgrades only when maintenance is allowed.
+
+use chaos::{Observation, Violation, observation::Resource};
+use operator::identity::RESTORE_ANNOTATION;
+use serde_json::Value;
+
+use crate::inputs::{TABLE, Validity};
+
+const ACCEPTED: &str = "a valid spec is never rejected";
+const WINDOW: &str = "an upgrade waits for the maintenance window";
+
+const INVALID_SPEC: &str = "InvalidSpec";
+
+/// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
+const REJECTED_FOR_STATE: [&str; 5] = [
+    "UpgradePathRefused",
+    "DowngradeRefused",
+    "VolumeShrinkRefused",
+    "VolumeExpansionRefused",
+    "StorageClassRefused",
+];
+
+/// The reason and message with which a condition of this EtcdCluster rejects its current spec.
+pub(crate) fn rejection(cluster: &Value) -> Option<(&str, &str)> {
+    let conditions = cluster["status"]["conditions"].as_array()?.iter();
+    let current =
+        conditions.filter(|it| it["observedGeneration"] == cluster["metadata"]["generation"]);
+    let mut said = current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
+    said.find(|(reason, _)| *reason == INVALID_SPEC || REJECTED_FOR_STATE.contains(reason))
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct SpecOracle {
+    /// The UID and generation of the last spec that was looked up in the table after a rejection.
+    classified: Option<(String, i64)>,
+    /// The UID of the cluster, and the version that all its members ran while maintenance was not allowed.
+    frozen_version: Option<(String, String)>,
+    /// An older CRD has pruned fields, which the operator reports as `InvalidSpec`.
+    was_pruned: bool,
+}
+
+impl SpecOracle {
+    pub(crate) fn note_pruned_fields(&mut self) {
+        self.was_pruned = true;
+    }
+
+    /// Judges an observation and the EtcdCluster as JSON.
+    pub(crate) fn judge(&mut self, look: &Observation, cluster: &Value) -> Option<Violation> {
+        let resource = look.resource.as_ref().filter(|_| !self.was_pruned)?;
+        let broken = |invariant, evidence| Violation { invariant, at: look.at, evidence };
+        let rejected = self.rejects_valid_spec(resource, cluster).map(|it| broken(ACCEPTED, it));
+        rejected.or(self.upgrades_early(look, resource, cluster).map(|it| broken(WINDOW, it)))
+    }
+
+    fn rejects_valid_spec(&mut self, resource: &Resource, cluster: &Value) -> Option<String> {
+        let (_, message) = rejection(cluster).filter(|(reason, _)| *reason == INVALID_SPEC)?;
+        let generation = Some((resource.uid.clone(), resource.generation));
+        let is_new = std::mem::replace(&mut self.classified, generation) != self.classified;
+        (is_new && TABLE.validity(&cluster["spec"]) == Validity::Valid)
+            .then(|| format!("the operator rejects a valid spec: {message}"))
+    }
+
+    fn upgrades_early(
+        &mut self,
+        look: &Observation,
+        resource: &Resource,
+        cluster: &Value,
+    ) -> Option<String> {
+        let has_windows =
+            cluster["spec"]["maintenance"]["windows"].as_array().is_some_and(|it| !it.is_empty());
+        // A full database, a restart from size 0 and a restore all start members with the current spec.
+        let restarts_anyway = resource.conditions.iter().any(|it| it.reason == "NoSpace")
+            || resource.wanted == 0
+            || resource.annotations.contains_key(RESTORE_ANNOTATION);
+        if !resource.awaits_approval || has_windows || restarts_anyway {
+            self.frozen_version = None;
+        } else if look.settled_at(resource.wanted).is_ok() && rejection(cluster).is_none() {
+            let frozen = self.frozen_version.take().filter(|(uid, _)| *uid == resource.uid);
+            self.frozen_version = frozen.or(Some((resource.uid.clone(), resource.version.clone())));
+        }
+        let (_, frozen) = self.frozen_version.as_ref().filter(|(uid, _)| *uid == resource.uid)?;
+        let evidence = look.pods.iter().find_map(|pod| {
+            let version = &pod.member.as_ref().filter(|it| it.version != *frozen)?.version;
+            Some(format!("{} went from etcd {frozen} to {version} without an approval", pod.name))
+        })?;
+        self.frozen_version = None;
+        Some(evidence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chaos::observation::{List, Listed, Member, Pod};
+    use serde_json::json;
+
+    use super::*;
+
+    /// A settled cluster of one member that runs `runs`, while the spec says `wanted`.
+    fn look(runs: &str, wanted: &str, awaits_approval: bool) -> Observation {
+        let list =
+            List { linearizable: true, members: vec![Listed { id: 1, ..Listed::default() }] };
+        let version = runs.to_owned();
+        let member = Member { id: 1, leader: 1, version, list: Some(list), ..Member::default() };
+        let resource = Resource {
+            wanted: 1,
+            ready: 1,
+            version: wanted.to_owned(),
+            observed_generation: Some(0),
+            awaits_approval,
+            ..Resource::default()
+        };
+        let pods = vec![Pod { ready: true, member: Some(member), ..Pod::default() }];
+        Observation { resource: Some(resource), pods, ..Observation::default() }
+    }
+
+    #[test]
+    fn rejecting_a_spec_is_a_violation_only_if_the_table_lists_it_as_valid() {
+        let broken = |size: u32, generation: u32| {
+            let condition =
+                json!({"reason": INVALID_SPEC, "message": "no", "observedGeneration": 1});
+            let cluster = json!({
+                "metadata": {"generation": generation}, "spec": {"size": size},
+                "status": {"conditions": [condition]},
+            });
+            let found = SpecOracle::default().judge(&look("3.6.17", "3.6.17", false), &cluster);
+            found.map(|it| it.invariant)
+        };
+        assert_eq!([broken(3, 1), broken(4, 1), broken(12, 1)], [Some(ACCEPTED), None, None]);
+        assert_eq!(broken(3, 2), None, "the condition is about an earlier spec");
+    }
+
+    #[test]
+    fn a_new_version_needs_an_approval() {
+        let broken = |is_approved: bool| {
+            let looks = [
+                look("3.5.21", "3.5.21", true),
+                look("3.5.21", "3.6.17", !is_approved),
+                look("3.6.17", "3.6.17", !is_approved),
+            ];
+            let mut oracle = SpecOracle::default();
+            looks.iter().find_map(|it| oracle.judge(it, &json!({}))).map(|it| it.invariant)
+        };
+        assert_eq!([broken(false), broken(true)], [Some(WINDOW), None]);
+    }
+}

@@ -1,0 +1,223 @@
+//! The expectations that end an unscripted scenario; see [`Oracle`].
+
+use std::time::Duration;
+
+use chaos::{Observation, observation::Resource};
+use serde_json::{Value, json};
+
+use super::{Run, Stopped, degraded_reason};
+use crate::{
+    inputs::{TABLE, Yaml},
+    oracles::{objects::Settings, spec},
+    report::Verdict,
+    scenario::{Expectation, Oracle},
+    user::beside,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A dead end counts once it has lasted this long. The operator offers a recovery a minute after quorum is lost.
+const DEAD_END_AFTER: Duration = Duration::from_secs(150);
+
+/// Reasons of the `Degraded` condition that reject the source which the user has named for the cluster's data.
+const SOURCE_REJECTED: [&str; 4] =
+    ["Restoring", "RestorePending", "JoinRefused", "EarlierClusterKept"];
+
+/// Reasons of the `Degraded` condition while no majority answers and no recovery has started.
+const WITHOUT_QUORUM: [&str; 2] = ["QuorumLost", "MembershipUnknown"];
+
+/// The result of one poll.
+enum Progress {
+    Done,
+    /// What is still missing.
+    Waiting(String),
+    /// The expectation cannot come true, for a reason that the conditions give and that is not the operator's fault.
+    DeadEnd(String),
+}
+
+impl Run<'_> {
+    pub(in crate::runner) async fn check(
+        &mut self,
+        expectation: &Expectation,
+        oracle: &Oracle,
+    ) -> Result<(), Stopped> {
+        match oracle {
+            _ if self.oracles.is_finished => {
+                self.note(format!("skipped, since the cluster is at a dead end: {expectation}"));
+                Ok(())
+            }
+            Oracle::Recovers => self.recovers(expectation).await,
+            Oracle::Converges => self.converges(expectation).await,
+            Oracle::BackupSucceeds => self.backup_succeeds(expectation).await,
+            Oracle::EditHasEffect(patch) => self.edit_has_effect(expectation, patch).await,
+            Oracle::SameAsNew => self.same_as_new(expectation).await,
+        }
+    }
+
+    async fn poll(
+        &mut self,
+        expectation: &Expectation,
+        progress: impl AsyncFn(&mut Self) -> Result<Progress, Stopped>,
+    ) -> Result<(), Stopped> {
+        let deadline = self.user.elapsed() + expectation.longest();
+        let mut dead_end_since = None;
+        loop {
+            self.look().await?;
+            let now = self.user.elapsed();
+            match progress(self).await? {
+                Progress::Done => return Ok(()),
+                Progress::DeadEnd(why)
+                    if now >= *dead_end_since.get_or_insert(now) + DEAD_END_AFTER =>
+                {
+                    self.note(format!("the cluster is at a dead end: {why}"));
+                    self.oracles.is_finished = true;
+                    return Ok(());
+                }
+                Progress::DeadEnd(_) => {}
+                Progress::Waiting(missing) if now >= deadline => {
+                    let reason = format!("`{expectation}` did not come true: {missing}");
+                    return Err(Stopped { verdict: Verdict::Liveness, reason });
+                }
+                Progress::Waiting(_) => dead_end_since = None,
+            }
+            self.pass_up_to(POLL_INTERVAL, POLL_INTERVAL).await?;
+        }
+    }
+
+    fn seen(&self) -> Result<(&Observation, &Resource), Stopped> {
+        let seen = self.last.as_ref().and_then(|look| Some((look, look.resource.as_ref()?)));
+        let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
+        seen.ok_or(Stopped { verdict: Verdict::Crash, reason })
+    }
+
+    async fn recovers(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+        let began = self.user.elapsed();
+        self.poll(expectation, async |run| {
+            let (look, resource) = run.seen()?;
+            if look.members_agree(resource.wanted).is_err() {
+                return Ok(run.dead_end(look, resource).unwrap_or_else(|| stuck(resource)));
+            }
+            let is_served =
+                run.oracles.last_write() > Some(began) && run.user.serves_new_client().await;
+            Ok(match (is_served, resource.condition("Available")) {
+                (true, Some(true)) => Progress::Done,
+                (true, _) => stuck(resource),
+                (false, _) => {
+                    Progress::Waiting("the members agree, but clients are not served".to_owned())
+                }
+            })
+        })
+        .await
+    }
+
+    fn dead_end(&self, look: &Observation, resource: &Resource) -> Option<Progress> {
+        let reason = degraded_reason(resource)?;
+        if SOURCE_REJECTED.contains(&reason) {
+            return Some(Progress::DeadEnd(format!(
+                "the source of its data is rejected ({reason})"
+            )));
+        }
+        let has_copy = look.pods.iter().any(|pod| pod.member.is_some() && !pod.volume_going);
+        (self.oracles.is_damaged && !has_copy && WITHOUT_QUORUM.contains(&reason)).then(|| {
+            Progress::DeadEnd("no member with a lasting copy of the data is left".to_owned())
+        })
+    }
+
+    async fn converges(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+        self.poll(expectation, async |run| {
+            let (look, resource) = run.seen()?;
+            let is_ready = resource.condition("Ready") == Some(true)
+                && resource.condition("Progressing") == Some(false);
+            Ok(match (spec::rejection(&run.oracles.object), look.settled_at(resource.wanted)) {
+                (Some((reason, _)), _) => {
+                    Progress::DeadEnd(format!("its spec is rejected ({reason})"))
+                }
+                (None, Ok(())) if is_ready => Progress::Done,
+                (None, Err(missing)) if is_ready => {
+                    Progress::Waiting(format!("the cluster is Ready, but {missing}"))
+                }
+                (None, _) => run.dead_end(look, resource).unwrap_or_else(|| stuck(resource)),
+            })
+        })
+        .await
+    }
+
+    async fn backup_succeeds(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+        if !TABLE.has_reachable_store(&self.oracles.object["spec"]) {
+            self.note(format!("skipped, since the spec names no store that exists: {expectation}"));
+            return Ok(());
+        }
+        let name = format!("check-{}", self.user.elapsed().as_millis());
+        let backup = Yaml::from(json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
+            "spec": {"clusterRef": {"name": self.scenario.cluster.name}},
+        }));
+        self.patiently(async |user, cluster| user.apply(&cluster.name, &backup).await).await?;
+        self.poll(expectation, async |run| {
+            let mut backups = run.seen()?.0.backups.iter();
+            Ok(match backups.any(|it| it.name == name && it.content.is_some()) {
+                true => Progress::Done,
+                false => Progress::Waiting(
+                    "the cluster is healthy, but its backup does not complete".to_owned(),
+                ),
+            })
+        })
+        .await
+    }
+
+    async fn settings(&mut self, cluster: &Value) -> Result<Settings, Stopped> {
+        self.patiently(async |user, _| user.settings_of(cluster).await).await
+    }
+
+    async fn edit_has_effect(
+        &mut self,
+        expectation: &Expectation,
+        patch: &Yaml,
+    ) -> Result<(), Stopped> {
+        let cluster = self.oracles.object.clone();
+        let before = self.settings(&cluster).await?;
+        self.note(format!("user: patch the spec with {patch}"));
+        self.note_resize();
+        self.patiently(async |user, cluster| user.patch_spec(&cluster.name, patch).await).await?;
+        self.poll(expectation, async |run| {
+            let is_rejected = spec::rejection(&run.oracles.object).is_some();
+            Ok(match is_rejected || run.settings(&cluster).await? != before {
+                true => Progress::Done,
+                false => Progress::Waiting(
+                    "the edit changes no object, and no condition rejects it".to_owned(),
+                ),
+            })
+        })
+        .await
+    }
+
+    async fn same_as_new(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+        let (edited, name) = (self.oracles.object.clone(), beside(&self.scenario.cluster.name));
+        let mut spec = edited["spec"].clone();
+        crate::inputs::document::remove(&mut spec, "bootstrap");
+        let manifest = Yaml::from(json!({
+            "apiVersion": edited["apiVersion"], "kind": edited["kind"], "metadata": {"name": name}, "spec": spec,
+        }));
+        self.patiently(async |user, _| user.apply(&name, &manifest).await).await?;
+        self.poll(expectation, async |run| {
+            let new = run.patiently(async |user, _| user.cluster_object(&name).await).await?;
+            let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
+                return Ok(Progress::Waiting(
+                    "a new cluster with the same spec does not start".to_owned(),
+                ));
+            };
+            let (edited, new) = (run.settings(&edited).await?, run.settings(&new).await?);
+            Ok(edited.difference(&new).map_or(Progress::Done, |[path, edited, new]| {
+                Progress::Waiting(format!("{path} is {edited}, and {new} in a new cluster"))
+            }))
+        })
+        .await
+    }
+}
+
+/// Names the state by its condition reason, which is the same in every run that is stuck for the same cause.
+fn stuck(resource: &Resource) -> Progress {
+    let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
+    let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
+    Progress::Waiting(format!("the operator is stuck at {}", reason.unwrap_or("an empty status")))
+}

@@ -1,0 +1,117 @@
+//! Recognises the user's requests that may lose writes, and works out the revision that each has to reach.
+
+use operator::identity::{RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION};
+use serde_json::Value;
+
+use super::{Run, Stopped};
+use crate::oracles::{
+    durability::{Floor, Kind, Request},
+    store::{self, Stored},
+};
+
+impl Run<'_> {
+    /// Sets an annotation. `is_advised` says that a condition recommends exactly this at this moment.
+    pub(super) async fn annotate(
+        &mut self,
+        key: &str,
+        value: &str,
+        is_advised: bool,
+    ) -> Result<(), Stopped> {
+        let value = self.patiently(async |user, cluster| user.expand(&cluster.name, value).await);
+        let value = value.await?;
+        let request = match key {
+            RECOVERY_ANNOTATION => Some((Kind::QuorumRecovery, self.surviving_writes())),
+            RESTORE_ANNOTATION if is_advised => Some((Kind::Restore, self.surviving_writes())),
+            RESTORE_ANNOTATION => Some((Kind::Restore, self.restore_target(&value).await?)),
+            USE_VOLUMES_ANNOTATION => Some((Kind::ReuseVolumes, self.retained_writes(&value))),
+            _ => None,
+        };
+        if let Some((kind, floor)) = request {
+            self.open_request(kind, value.clone(), floor).await;
+        }
+        self.attempt(async |user, cluster| {
+            user.annotate(&cluster.name, key, Some(value.clone())).await
+        })
+        .await
+    }
+
+    pub(super) async fn open_request(&mut self, kind: Kind, value: String, floor: Option<Floor>) {
+        self.stop_traffic().await;
+        self.went_back += u32::from(kind == Kind::Restore);
+        let request = Request::new(kind, value, floor, self.oracles.lineage.clone());
+        self.oracles.requests.open(request);
+    }
+
+    /// Opens a request for the cluster that the user has just created, if it replaces an earlier one.
+    pub(super) async fn request_new_cluster(&mut self) -> Result<(), Stopped> {
+        if self.deleted.is_none() {
+            return Ok(());
+        }
+        let object = self.patiently(async |user, cluster| user.cluster_object(&cluster.name).await);
+        let object = object.await?.unwrap_or_default();
+        let restore = &object["spec"]["bootstrap"]["restore"];
+        let is_named = restore["from"].as_str().is_some_and(|it| it != "latest");
+        let floor = match &restore["to"] {
+            _ if restore["cluster"].is_null() || is_named => None,
+            // If the store has a gap, the restore has to fail instead of stopping there.
+            Value::Null => self.stored().map(|it| Floor {
+                revision: it.highest,
+                because: "it asks for the latest state and the store has revision",
+            }),
+            to => self.chosen_revision(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+        };
+        let request = format!("bootstrap.restore: {restore}");
+        self.open_request(Kind::NewCluster, request, floor).await;
+        Ok(())
+    }
+
+    fn stored(&self) -> Option<Stored> {
+        store::stored(&self.user.store_objects(), &self.oracles.lineage.history())
+    }
+
+    /// The highest revision in the store or on a voting member that answers.
+    fn surviving_writes(&self) -> Option<Floor> {
+        let because = "the backup store had every write up to revision";
+        let stored = self.stored().map(|it| Floor { revision: it.restorable, because });
+        // While a fault lasts, the operator may not reach a member that the user reaches.
+        let look = self
+            .last
+            .as_ref()
+            .filter(|look| self.faults.is_over() && self.destroyed < Some(look.at));
+        let pods = look.iter().flat_map(|look| &look.pods).filter(|pod| !pod.volume_going);
+        let voters = pods.filter_map(|pod| pod.member.as_ref()).filter(|member| {
+            !member.learner && format!("{:x}", member.cluster) == self.oracles.lineage.cluster_id
+        });
+        let because = "a surviving member had revision";
+        stored.max(voters.map(|it| Floor { revision: it.revision, because }).max())
+    }
+
+    /// The revision that a `restore` annotation names, directly or through an EtcdBackup.
+    async fn restore_target(&mut self, value: &str) -> Result<Option<Floor>, Stopped> {
+        let target = value.split('/').nth(1).unwrap_or_default();
+        if let Some(revision) = target.strip_prefix('@') {
+            return Ok(self.chosen_revision(revision.parse().ok()));
+        }
+        let backups =
+            self.patiently(async |user, cluster| user.completed_backups(&cluster.name).await);
+        let backup = backups.await?.into_iter().find(|it| {
+            it["metadata"]["name"] == target
+                && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
+        });
+        Ok(self.chosen_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
+    }
+
+    /// After a quorum recovery one revision can stand for two different states, so it is no floor.
+    fn chosen_revision(&self, revision: Option<i64>) -> Option<Floor> {
+        let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
+        Some(Floor { revision, because: "it asks for revision" })
+    }
+
+    /// Every write, if the volumes are those of the cluster that served last and none of them was damaged.
+    fn retained_writes(&self, uid: &str) -> Option<Floor> {
+        let oracles = &self.oracles;
+        let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
+        (uid == oracles.lineage.uid && !oracles.is_damaged)
+            .then_some(Floor { revision: last.revision, because: "the volumes had revision" })
+    }
+}

@@ -1,0 +1,133 @@
+//! Actions that work for any spec field, annotation or manifest, and the user's reaction to advice in the conditions.
+
+use serde_json::Value;
+
+use super::{Data, Deed, Row, USUAL};
+use crate::{
+    inputs::document,
+    oracles::advice::Policy,
+    scenario::{MAX_SIZE, story::Story},
+};
+
+pub(super) static ROWS: &[&Row] = &[
+    &CREATE_WITH,
+    &PATCH,
+    &ANNOTATE,
+    &ANNOTATE_POD,
+    &REMOVE_ANNOTATION,
+    &APPLY,
+    &FOLLOW_ADVICE,
+    &FOLLOW_URGENT_ADVICE,
+    &IGNORE_ADVICE,
+    &REPEAT_ADVICE,
+];
+
+pub(crate) static CREATE_WITH: Row = Row {
+    words: "create the cluster with <yaml>",
+    meaning: "the user applies the heading's manifest, with this merged into its spec",
+    tell: |story, it| {
+        story.create()?;
+        story.guest |= document::get(it.yaml().value(), "bootstrap.join").is_some();
+        note_size(story, it)
+    },
+    data: Data::Begins,
+    act: |user, cluster, it| Box::pin(user.create_with(cluster, it.yaml())),
+    ..USUAL
+};
+
+pub(crate) static PATCH: Row = Row {
+    words: "patch the spec with <yaml>",
+    meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
+    tell: note_size,
+    data: Data::Moves,
+    act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml())),
+    ..USUAL
+};
+
+/// Keeps track of the size, which `expect N members` is checked against.
+fn note_size(story: &mut Story, deed: &Deed) -> Result<(), String> {
+    story.exists()?;
+    let size = deed.yaml().value().get("size").and_then(Value::as_u64);
+    if let Some(size) = size.and_then(|it| u32::try_from(it).ok()).filter(|it| *it <= MAX_SIZE) {
+        story.resize(size);
+    }
+    Ok(())
+}
+
+pub(crate) static ANNOTATE: Row = Row {
+    words: "set the annotation <key> to <value>",
+    meaning: "the user annotates the EtcdCluster; the value may contain placeholders such as ${clusterID}",
+    act: |user, cluster, it| {
+        Box::pin(async move {
+            let value = user.expand(&cluster.name, it.quoted()).await?;
+            user.annotate(&cluster.name, it.key(), Some(value)).await
+        })
+    },
+    ..USUAL
+};
+
+pub(crate) static ANNOTATE_POD: Row = Row {
+    words: "set the annotation <key> to <value> on pod <size>",
+    meaning: "the user annotates the member's pod with this ordinal",
+    act: |user, cluster, it| {
+        Box::pin(user.annotate_pod(&cluster.name, it.number(), it.key(), it.quoted()))
+    },
+    ..USUAL
+};
+
+pub(crate) static REMOVE_ANNOTATION: Row = Row {
+    words: "remove the annotation <key>",
+    meaning: "the user removes it from the EtcdCluster, if it is there",
+    act: |user, cluster, it| Box::pin(user.annotate(&cluster.name, it.key(), None)),
+    ..USUAL
+};
+
+pub(crate) static APPLY: Row = Row {
+    words: "apply <yaml>",
+    meaning: "the user sends this manifest of any kind to the API server, as `kubectl apply --server-side` does",
+    tell: |_, it| {
+        let is_set =
+            |path: &&str| document::get(it.yaml().value(), path).is_some_and(Value::is_string);
+        let missing = ["apiVersion", "kind", "metadata.name"].into_iter().find(|it| !is_set(it));
+        missing.map_or(Ok(()), |field| Err(format!("the manifest has no `{field}`")))
+    },
+    act: |user, cluster, it| Box::pin(user.apply(&cluster.name, it.yaml())),
+    ..USUAL
+};
+
+/// Advice can lose data at any moment, and only the oracles of an unscripted scenario can judge that.
+const ABOUT_ADVICE: Row = Row { tell: |story, _| story.is_unscripted(), ..USUAL };
+
+pub(crate) static FOLLOW_ADVICE: Row = Row {
+    words: "follow all advice after <duration>",
+    meaning: "from now on the user runs each command that a condition recommends, this long after reading it",
+    act: |user, _, it| {
+        let policy = Policy { delay: it.span().duration(), approves_maintenance: true };
+        Box::pin(user.react_to_advice(move |reader| reader.set_policy(Some(policy))))
+    },
+    ..ABOUT_ADVICE
+};
+
+pub(crate) static FOLLOW_URGENT_ADVICE: Row = Row {
+    words: "follow urgent advice after <duration>",
+    meaning: "the same, but the user approves no maintenance",
+    act: |user, _, it| {
+        let policy = Policy { delay: it.span().duration(), approves_maintenance: false };
+        Box::pin(user.react_to_advice(move |reader| reader.set_policy(Some(policy))))
+    },
+    ..ABOUT_ADVICE
+};
+
+pub(crate) static IGNORE_ADVICE: Row = Row {
+    words: "ignore all advice",
+    meaning: "from now on the user runs no recommended command, as at the start",
+    act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.set_policy(None))),
+    ..ABOUT_ADVICE
+};
+
+pub(crate) static REPEAT_ADVICE: Row = Row {
+    words: "repeat the last advised command",
+    meaning: "the user runs it a second time, whether a condition still recommends it or not",
+    act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.repeat_last())),
+    ..ABOUT_ADVICE
+};

@@ -1,0 +1,32 @@
+//! The expectations of unscripted scenarios. They hold whatever the user has done before.
+
+use std::fmt;
+
+use crate::inputs::Yaml;
+
+/// What an unscripted scenario expects once all faults are healed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Oracle {
+    /// All members agree and a new client can write, unless no copy of the data is left or a condition rejects the restore.
+    Recovers,
+    /// The cluster is Ready with its current spec, or a condition rejects the spec.
+    Converges,
+    /// A new EtcdBackup completes, if the spec names a store that exists.
+    BackupSucceeds,
+    /// This patch of the spec changes an object of the cluster, or a condition rejects it.
+    EditHasEffect(Yaml),
+    /// The cluster has the same objects as a second one that is created with its current spec.
+    SameAsNew,
+}
+
+impl fmt::Display for Oracle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Recovers => f.write_str("the cluster recovers"),
+            Self::Converges => f.write_str("the cluster converges"),
+            Self::BackupSucceeds => f.write_str("a new backup succeeds"),
+            Self::EditHasEffect(patch) => write!(f, "the patch {patch} has an effect"),
+            Self::SameAsNew => f.write_str("the same objects as a new cluster"),
+        }
+    }
+}

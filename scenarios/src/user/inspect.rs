@@ -1,0 +1,62 @@
+//! What the oracles read besides observations: a cluster's Kubernetes objects, and the contents of the backup store.
+
+use bytes::Bytes;
+use futures::{FutureExt, TryStreamExt};
+use kube::api::ListParams;
+use object_store::{ObjectStore, ObjectStoreExt};
+use serde_json::{Value, json};
+
+use super::{
+    BUDGETS, CONFIG_MAPS, SERVICES, STATEFUL_SETS, User,
+    edits::{Kind, PODS, api},
+    failed,
+};
+use crate::{oracles::objects::Settings, world::WorldFailed};
+
+const NETWORK_POLICIES: Kind = ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
+
+impl User {
+    /// The settings of the objects that an EtcdCluster owns, and of its members' pods.
+    pub(crate) async fn settings_of(&self, cluster: &Value) -> Result<Settings, WorldFailed> {
+        let metadata = |field: &str| cluster["metadata"][field].as_str().unwrap_or_default();
+        let (name, uid) = (metadata("name"), metadata("uid"));
+        let mut objects = Vec::new();
+        for kind in [STATEFUL_SETS, SERVICES, CONFIG_MAPS, BUDGETS, NETWORK_POLICIES, PODS] {
+            let found =
+                api(self.world.kube(), &self.namespace, kind).list(&ListParams::default()).await;
+            for object in found.map_err(|error| failed(&format!("list {}", kind.3), error))? {
+                let mut owners = object.metadata.owner_references.iter().flatten();
+                let is_owned = match kind {
+                    PODS => owners.any(|it| it.kind == "StatefulSet" && it.name == name),
+                    _ => owners.any(|it| it.uid == uid),
+                };
+                if is_owned {
+                    let mut object = json!(object);
+                    object["kind"] = kind.2.into();
+                    objects.push(object);
+                }
+            }
+        }
+        Ok(Settings::of(&objects, name, uid))
+    }
+
+    /// Every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.
+    pub(crate) fn store_objects(&self) -> Vec<(String, Bytes)> {
+        let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
+        if let Some(volume) = self.volume_of_backups() {
+            // An in-memory store answers at once, and has no errors.
+            let files = read_all(&*volume.files()).now_or_never();
+            objects.extend(files.and_then(Result::ok).unwrap_or_default());
+        }
+        objects
+    }
+}
+
+async fn read_all(store: &dyn ObjectStore) -> object_store::Result<Vec<(String, Bytes)>> {
+    let mut objects = Vec::new();
+    for object in store.list(None).try_collect::<Vec<_>>().await? {
+        let content = store.get(&object.location).await?.bytes().await?;
+        objects.push((object.location.to_string(), content));
+    }
+    Ok(objects)
+}

@@ -1,0 +1,161 @@
+//! Patches and manifests that a scenario writes as YAML, and the placeholders in them.
+
+use std::sync::Arc;
+
+use chaos::Observation;
+use kube::{
+    Api,
+    api::{DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams},
+    core::{Request, TypeMeta},
+    discovery::{self, Scope},
+};
+use serde_json::{Value, json};
+
+use super::{
+    Cluster, User,
+    edits::{PODS, api},
+    failed,
+};
+use crate::{
+    inputs::{Yaml, placeholder::Values},
+    world::{Done, WorldFailed},
+};
+
+/// What placeholders need from earlier observations: it outlives the cluster and its members.
+#[derive(Debug, Default)]
+pub(super) struct Recalled {
+    uid: Option<String>,
+    previous_uid: Option<String>,
+    revision: i64,
+}
+
+impl Recalled {
+    pub(super) fn observe(&mut self, look: &Observation) {
+        self.observe_uid(look.resource.as_ref().map(|it| it.uid.as_str()));
+        self.revision = look.members().map(|it| it.revision).max().unwrap_or(self.revision);
+    }
+
+    fn observe_uid(&mut self, uid: Option<&str>) {
+        if self.uid.as_deref() != uid {
+            let before = std::mem::replace(&mut self.uid, uid.map(str::to_owned));
+            self.previous_uid = before.or(self.previous_uid.take());
+        }
+    }
+}
+
+impl User {
+    /// Creates the heading's cluster, with `patch` merged into its spec.
+    pub(crate) async fn create_with(&self, cluster: &Cluster, patch: &Yaml) -> Done {
+        let mut manifest = json!(self.manifest(cluster)?);
+        json_patch::merge(&mut manifest["spec"], patch.value());
+        self.apply(&cluster.name, &Yaml::from(manifest)).await
+    }
+
+    pub(crate) async fn patch_spec(&self, cluster: &str, patch: &Yaml) -> Done {
+        let patch = self.expand_yaml(cluster, patch).await?;
+        self.patch_cluster(cluster, json!({"spec": patch.value()})).await
+    }
+
+    /// Applies a manifest on the server side. The API server gets the YAML text, and not a JSON translation of it.
+    pub(crate) async fn apply(&self, cluster: &str, manifest: &Yaml) -> Done {
+        let manifest = self.expand_yaml(cluster, manifest).await?;
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let object = manifest.value();
+        let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
+        let doing = format!("apply {kind} {name}");
+        let types = TypeMeta { api_version: text(&object["apiVersion"]), kind };
+        let url = self.url_of(&types, &doing).await?;
+        let params = PatchParams::apply("kubectl").force();
+        let request = Request::new(url).patch(&name, &params, &Patch::Apply(object));
+        let request = request.map_err(|error| failed(&doing, error))?;
+        let request = request.map(|_| manifest.to_string().into_bytes());
+        let applied = self.world.kube().request_text(request).await;
+        applied.map(drop).map_err(|error| failed(&doing, error))
+    }
+
+    /// The URL path of a kind's objects, from the API server's discovery.
+    async fn url_of(&self, types: &TypeMeta, doing: &str) -> Result<String, WorldFailed> {
+        let kube = self.world.kube();
+        let kind = GroupVersionKind::try_from(types).map_err(|error| failed(doing, error))?;
+        let found = discovery::pinned_kind(&kube, &kind).await;
+        let (resource, capabilities) = found.map_err(|error| failed(doing, error))?;
+        let api: Api<DynamicObject> = match capabilities.scope {
+            Scope::Cluster => Api::all_with(kube, &resource),
+            Scope::Namespaced => Api::namespaced_with(kube, &self.namespace, &resource),
+        };
+        Ok(api.resource_url().to_owned())
+    }
+
+    pub(crate) async fn annotate_pod(
+        &self,
+        cluster: &str,
+        ordinal: u32,
+        key: &str,
+        value: &str,
+    ) -> Done {
+        let (name, value) = (format!("{cluster}-{ordinal}"), self.expand(cluster, value).await?);
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+        let pods = api(self.world.kube(), &self.namespace, PODS);
+        let patched = pods.patch(&name, &PatchParams::default(), &patch).await;
+        patched.map(drop).map_err(|error| failed(&format!("annotate pod {name}"), error))
+    }
+
+    /// The EtcdCluster as JSON, if it exists.
+    pub(crate) async fn cluster_object(
+        &self,
+        name: &str,
+    ) -> Result<Option<Arc<Value>>, WorldFailed> {
+        if let Some(stored) = self.stored(name) {
+            return Ok(stored.cluster);
+        }
+        let found = self.clusters().get_opt(name).await;
+        let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
+        Ok(found.map(|it| Arc::new(json!(it))))
+    }
+
+    /// The completed EtcdBackups of a cluster, with the highest revision last.
+    pub(crate) async fn completed_backups(&self, cluster: &str) -> Result<Vec<Value>, WorldFailed> {
+        let found = self.etcd_objects("EtcdBackup").list(&ListParams::default()).await;
+        let found = found.map_err(|error| failed("list the EtcdBackups", error))?;
+        let mut backups: Vec<Value> = found.items.iter().map(|it| json!(it)).collect();
+        backups.retain(|it| {
+            it["spec"]["clusterRef"]["name"] == cluster && it["status"]["phase"] == "Completed"
+        });
+        backups.sort_by_key(|it| it["status"]["revision"].as_i64());
+        Ok(backups)
+    }
+
+    /// `text` with its placeholders replaced by their current values.
+    pub(crate) async fn expand(&self, cluster: &str, text: &str) -> Result<String, WorldFailed> {
+        if !text.contains("${") {
+            return Ok(text.to_owned());
+        }
+        let expanded = self.placeholder_values(cluster).await?.expand(text);
+        expanded.map_err(|error| failed("fill in a placeholder", error))
+    }
+
+    async fn expand_yaml(&self, cluster: &str, yaml: &Yaml) -> Result<Yaml, WorldFailed> {
+        let text = self.expand(cluster, &yaml.to_string()).await?;
+        text.parse().map_err(|error| failed("fill in a placeholder", error))
+    }
+
+    async fn placeholder_values(&self, cluster: &str) -> Result<Values, WorldFailed> {
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let object = self.cluster_object(cluster).await?.unwrap_or_default();
+        let backup = self.completed_backups(cluster).await?.pop().unwrap_or_default();
+        // A location is the store's URL, followed by NAMESPACE/NAME/UID/FILE.
+        let snapshot = text(&backup["status"]["location"]).and_then(|location| {
+            Some(location[location.find(backup["status"]["cluster"].as_str()?)?..].to_owned())
+        });
+        let mut recalled = self.recalled.lock();
+        recalled.observe_uid(object["metadata"]["uid"].as_str());
+        Ok(Values {
+            cluster_id: text(&object["status"]["clusterID"]),
+            previous_uid: recalled.previous_uid.clone(),
+            backup: text(&backup["metadata"]["name"]),
+            snapshot,
+            revision: recalled.revision,
+            time: self.now(),
+        })
+    }
+}
