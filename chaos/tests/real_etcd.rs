@@ -146,3 +146,42 @@ fn a_wiped_data_dir_is_noticed_as_lost_writes() {
         assert!(back.lost[0].evidence.contains("read back, there is nothing"), "{back:?}");
     });
 }
+
+#[test]
+fn compaction_does_not_hide_a_lost_write() {
+    let Some(program) = etcd() else { return };
+    let data = tempfile::tempdir().expect("a folder");
+    let server = Server::start(&program, data.path(), ports());
+    run(async {
+        let door: Arc<dyn Door> = Arc::new(Loopback(server.port));
+        let history = traffic(&door, Duration::ZERO).await;
+        let (put, _) = history.acknowledged().next().expect("a write");
+        let mut client = door.open(0).await.expect("reachable");
+        let deleted = client.delete(put.key.as_str(), None).await.expect("deleted");
+        let revision = deleted.header().expect("a header").revision();
+        client.compact(revision, None).await.expect("compacted");
+        let back = read_back(&history, &*door).await.expect("readable");
+        let of_that_key = history.acknowledged().filter(|(it, _)| it.key == put.key);
+        assert_eq!(back.lost.len(), of_that_key.count(), "{back:?}");
+    });
+}
+
+#[test]
+fn the_model_of_shared_keys_matches_real_etcd() {
+    let Some(program) = etcd() else { return };
+    let data = tempfile::tempdir().expect("a folder");
+    let server = Server::start(&program, data.path(), ports());
+    run(async {
+        let door: Arc<dyn Door> = Arc::new(Loopback(server.port));
+        let clock = Clock::starting_at("2026-01-01T00:00:00Z".parse().expect("a time"));
+        let rates =
+            Rates { puts: 6, reads: 0, per: Duration::from_millis(20), keys: 4, history: 0 };
+        let mut traffic = Traffic::start(rates, &door, clock, |task| drop(tokio::spawn(task)));
+        while traffic.history().summary(clock.elapsed()).shared < 300 {
+            assert!(clock.elapsed() < Duration::from_secs(60), "etcd does not answer");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        traffic.stop().await;
+        assert_eq!(traffic.history().check(), []);
+    });
+}

@@ -8,13 +8,53 @@
 
 use std::time::Duration;
 
-use super::History;
+use super::{Findings, History, Put, Undecided};
 use crate::{Violation, traffic::Heard};
 
 const NAME: &str = "who watches is told";
 
 /// Time that a watcher may need to find a member that is served by the others.
-const WITHIN: Duration = Duration::from_secs(60);
+pub const WITHIN: Duration = Duration::from_secs(60);
+
+/// A gap between acknowledged writes counts towards [`WITHIN`] for at most this long. During an
+/// outage the watcher may have no member to connect to.
+const LONGEST_COUNTED_GAP: Duration = Duration::from_secs(10);
+
+/// Like [`check`], but outages do not count against the watcher. The result is undecided if the
+/// watcher never started to watch although the cluster served other clients.
+#[must_use]
+pub fn verify(history: &History, heard: &Heard, now: Duration) -> Findings {
+    let mut findings = Findings::default();
+    match last_due(history, now) {
+        None => {}
+        Some(_) if heard.since.is_none() => findings.undecided.push(Undecided {
+            invariant: NAME,
+            at: now,
+            why: "the watching client never completed its first read".to_owned(),
+        }),
+        Some(put) => findings.violations.extend(check(history, heard, put.ended + WITHIN)),
+    }
+    findings
+}
+
+/// The last acknowledged write after which the cluster has served clients for [`WITHIN`].
+fn last_due(history: &History, now: Duration) -> Option<&Put> {
+    let (mut served, mut later) = (Duration::ZERO, now);
+    history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
+        served += later.saturating_sub(put.ended).min(LONGEST_COUNTED_GAP);
+        later = put.ended;
+        served >= WITHIN
+    })
+}
+
+/// Whether the watcher has yet to start, or to receive a write that was acknowledged by `until`.
+#[must_use]
+pub fn is_behind(history: &History, heard: &Heard, until: Duration) -> bool {
+    match heard.since {
+        None => history.acknowledged().next().is_some(),
+        Some(_) => check(history, heard, until + WITHIN).is_some(),
+    }
+}
 
 /// Checks what a watcher heard by now of the writes in the history; the first that it was not told of tells it all.
 #[must_use]
@@ -55,5 +95,37 @@ mod tests {
         assert_eq!(check(&history, &heard, late), None);
         heard = Heard::default();
         assert_eq!(check(&history, &heard, late), None, "nobody watches");
+    }
+
+    /// One acknowledged write at each of these seconds.
+    fn writes_at(seconds: impl Iterator<Item = u64>) -> History {
+        let puts = seconds.map(|it| put("a", &it.to_string(), (it * 1000, it * 1000), Some(4)));
+        history(puts.collect(), vec![])
+    }
+
+    #[test]
+    fn an_outage_does_not_count_against_the_watcher() {
+        let deaf = Heard { since: Some(Duration::ZERO), ..Heard::default() };
+        let violations = |end| {
+            let history = writes_at((0..5).chain(900..end));
+            verify(&history, &deaf, Duration::from_secs(end)).violations.len()
+        };
+        assert_eq!([violations(900), violations(930), violations(950)], [0, 0, 1]);
+    }
+
+    #[test]
+    fn a_watcher_that_never_started_leaves_the_check_undecided() {
+        let (history, now) = (writes_at(0..70), Duration::from_secs(70));
+        let findings = verify(&history, &Heard::default(), now);
+        assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
+        assert!(is_behind(&history, &Heard::default(), now));
+    }
+
+    #[test]
+    fn a_watcher_is_behind_until_it_has_the_writes_up_to_the_given_time() {
+        let mut heard = Heard { since: Some(Duration::ZERO), ..Heard::default() };
+        heard.values.insert(("a".to_owned(), "0".to_owned()));
+        let behind = |until| is_behind(&writes_at(0..2), &heard, Duration::from_secs(until));
+        assert_eq!([behind(0), behind(1)], [false, true]);
     }
 }

@@ -1,134 +1,88 @@
-//! Each key behaves like one register.
+//! Checks that the operations on each key are linearizable (Herlihy and Wing, 1990).
 //!
-//! Statement: for each key there is an order of its writes and reads, each at some moment between
-//! its begin and its end, in which every read gives what was written last. A write without an
-//! answer may take effect at any moment after its begin, or never.
-//! Source: linearizability (Herlihy and Wing 1990); the search is theirs as improved by Wing and
-//! Gong (1993) and Lowe (2017): undo what leads nowhere, and never try the same state twice. It is
-//! what the etcd robustness tests do with porcupine. Keys are independent (locality), so each is
-//! searched alone.
+//! For each key there must be an order of its operations, each placed between its call and its
+//! return, in which a sequential etcd gives the recorded responses. An operation of unknown
+//! outcome may take effect at any time after its call, or never. Keys are independent, because no
+//! request touches two keys and each lease is used with one key, so each key is searched alone.
+//!
+//! `chaos/porcupine` compares the verdicts with those of Porcupine, which etcd's own tests use.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+mod model;
+mod prepare;
+mod search;
+#[cfg(test)]
+mod shared_key_tests;
 
-use super::History;
+use std::collections::BTreeMap;
+
+use self::search::Conclusion;
+use super::{Findings, History, Operation, Request, Undecided};
 use crate::Violation;
 
 const NAME: &str = "each key behaves like one register";
 
-/// States that are tried for one key before the search is given up, undecided.
-const BUDGET: usize = 200_000;
-
-/// One operation on a register. Values are numbered; 0 is "not there yet".
-#[derive(Clone, Copy, Debug)]
-struct Operation {
-    began: Duration,
-    /// `None` when it may take effect at any later time, or never.
-    ended: Option<Duration>,
-    writes: bool,
-    value: usize,
+/// Limits the search on one key. When it runs out, the check is undecided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    /// Search steps per operation, so that length alone never exhausts the budget.
+    pub steps_per_operation: usize,
 }
 
-/// Checks the history.
+impl Default for Budget {
+    fn default() -> Self {
+        Self { steps_per_operation: 200 }
+    }
+}
+
+impl Budget {
+    /// Shorter histories get the budget of this many operations.
+    const MIN_OPERATIONS: usize = 5_000;
+
+    fn steps(self, operations: usize) -> usize {
+        self.steps_per_operation.saturating_mul(operations.max(Self::MIN_OPERATIONS))
+    }
+}
+
+/// Checks the history with the default budget. An undecided key is reported as a violation;
+/// [`verify`] tells the two apart.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    let keys = registers(history);
-    let broken = keys.iter().filter(|(_, operations)| !is_linearizable(operations));
-    let broken = broken.map(|(key, operations)| {
-        let ended = operations.iter().filter_map(|operation| operation.ended);
-        let reads = operations.iter().filter(|operation| !operation.writes).count();
-        Violation {
-            invariant: NAME,
-            at: ended.max().unwrap_or_default(),
-            evidence: format!(
-                "no order of the {} writes and {reads} reads of {key} explains what was read",
-                operations.len() - reads
-            ),
-        }
-    });
-    broken.collect()
+    verify(&history.operations(), Budget::default()).into_violations()
 }
 
-fn registers(history: &History) -> BTreeMap<&str, Vec<Operation>> {
-    let mut keys: BTreeMap<&str, Vec<Operation>> = BTreeMap::new();
-    let mut values: BTreeMap<&str, usize> = BTreeMap::new();
-    for put in &history.puts {
-        let next = values.len() + 1;
-        let value = *values.entry(put.value.as_str()).or_insert(next);
-        keys.entry(&put.key).or_default().push(Operation {
-            began: put.began,
-            ended: put.acknowledged.map(|_| put.ended),
-            writes: true,
-            value,
-        });
+/// Checks the operations of one history, in which no value is written twice.
+#[must_use]
+pub fn verify(operations: &[Operation], budget: Budget) -> Findings {
+    let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
+    for operation in operations {
+        keys.entry(&operation.key).or_default().push(operation);
     }
-    for read in &history.reads {
-        // A value that nobody wrote is another check's affair; here nothing explains it either.
-        let value = match &read.found {
-            None => 0,
-            Some((value, _)) => values.get(value.as_str()).copied().unwrap_or(usize::MAX),
-        };
-        keys.entry(&read.key).or_default().push(Operation {
-            began: read.began,
-            ended: Some(read.ended),
-            writes: false,
-            value,
-        });
-    }
-    for operations in keys.values_mut() {
-        operations.sort_by_key(|operation| operation.began);
-    }
-    keys
-}
-
-/// Searches for an order. When the budget does not suffice, nothing is claimed.
-fn is_linearizable(operations: &[Operation]) -> bool {
-    let must: usize = operations.iter().filter(|it| it.ended.is_some()).count();
-    let mut search =
-        Search { operations, done: vec![false; operations.len()], tried: BTreeSet::new() };
-    search.from(0, must) || search.tried.len() >= BUDGET
-}
-
-struct Search<'a> {
-    operations: &'a [Operation],
-    done: Vec<bool>,
-    /// States that lead nowhere: what was done, and the value then.
-    tried: BTreeSet<(Vec<bool>, usize)>,
-}
-
-impl Search<'_> {
-    /// Whether the rest can be put in order, with the register holding `value` and `left`
-    /// operations that have to take effect.
-    fn from(&mut self, value: usize, left: usize) -> bool {
-        if left == 0 {
-            return true;
+    let mut findings = Findings::default();
+    for (key, operations) in keys {
+        let reads = operations.iter().filter(|it| it.request == Request::Get).count();
+        let all = format!("the {} writes and {reads} reads of {key}", operations.len() - reads);
+        let steps = budget.steps(operations.len());
+        match search::run(&prepare::problem(&operations), steps) {
+            Conclusion::Linearizable => {}
+            Conclusion::StuckAt(operation) => findings.violations.push(Violation {
+                invariant: NAME,
+                at: operation.ended,
+                evidence: format!(
+                    "no order of {all} explains what was read; none gets past {}",
+                    operation.describe()
+                ),
+            }),
+            Conclusion::OutOfBudget => findings.undecided.push(Undecided {
+                invariant: NAME,
+                at: operations.iter().map(|it| it.ended).max().unwrap_or_default(),
+                why: format!(
+                    "the search for an order of {all} gave up after {steps} steps; \
+                     `scenarios run --history FILE` exports them for another checker"
+                ),
+            }),
         }
-        if self.tried.len() >= BUDGET || !self.tried.insert((self.done.clone(), value)) {
-            return false;
-        }
-        // Nothing can come before an operation that had ended when it began.
-        let open = self.operations.iter().zip(&self.done);
-        let ends = open.filter(|(_, done)| !**done).filter_map(|(it, _)| it.ended);
-        let first_end = ends.min().unwrap_or(Duration::MAX);
-        for index in 0..self.operations.len() {
-            let operation = self.operations[index];
-            if operation.began > first_end {
-                break; // They are sorted by their begin.
-            }
-            if self.done[index] || (!operation.writes && operation.value != value) {
-                continue;
-            }
-            let next = if operation.writes { operation.value } else { value };
-            self.done[index] = true;
-            if self.from(next, left - usize::from(operation.ended.is_some())) {
-                return true;
-            }
-            self.done[index] = false;
-        }
-        false
     }
+    findings
 }
 
 #[cfg(test)]
@@ -192,5 +146,31 @@ mod tests {
     #[test]
     fn a_value_from_nowhere_is_a_violation() {
         assert_eq!(broken(vec![], vec![read("a", (20, 25), 2, Some(("x", 2)))]), 1);
+    }
+
+    #[test]
+    fn a_stale_read_is_found_after_a_long_outage() {
+        let unknown =
+            (1..5_000).map(|it| put("a", &format!("u{it}"), (it * 10, it * 10 + 9), None));
+        let mut puts = vec![put("a", "1", (0, 5), Some(2))];
+        puts.extend(unknown.chain([put("a", "2", (60_000, 60_005), Some(9))]));
+        let verify = |value| {
+            let reads = vec![read("a", (60_010, 60_015), 9, Some((value, 2)))];
+            verify(&history(puts.clone(), reads).operations(), Budget { steps_per_operation: 1 })
+        };
+        assert_eq!([verify("2"), verify("u77")], [Findings::default(), Findings::default()]);
+        let stale = verify("1");
+        assert_eq!((stale.violations.len(), stale.undecided), (1, vec![]));
+    }
+
+    #[test]
+    fn an_exhausted_budget_is_not_a_pass() {
+        // Every subset of the concurrent writes has to be tried before the read is refuted.
+        let puts = (0..24).map(|it| put("a", &it.to_string(), (0, 10), Some(2 + it))).collect();
+        let history = history(puts, vec![read("a", (20, 25), 30, None)]);
+        let findings = verify(&history.operations(), Budget { steps_per_operation: 1 });
+        assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
+        let reported = findings.into_violations();
+        assert!(reported[0].evidence.starts_with("could not decide"), "{reported:?}");
     }
 }

@@ -4,9 +4,12 @@
 //! Always holds: every value is written once, so a value tells which write it came from; a write
 //! without an answer stays unknown, it is never taken as failed.
 
+pub mod export;
+mod findings;
 pub mod heard;
 pub mod linearizable;
 pub mod lost_write;
+mod operation;
 pub mod origin;
 pub mod read_back;
 pub mod real_time;
@@ -16,6 +19,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::linearizable::Budget;
+pub use self::{
+    findings::{Findings, Undecided},
+    operation::{Operation, Request, Response},
+};
 use crate::Violation;
 
 /// A write.
@@ -51,14 +59,18 @@ pub struct Read {
 /// Everything that the clients of one cluster did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// Writes, in the order in which they ended.
+    /// Writes to the single-writer keys, in the order in which they ended.
     pub puts: Vec<Put>,
-    /// Answered reads, in the order in which they ended.
+    /// Answered reads of the single-writer keys, in the order in which they ended.
     pub reads: Vec<Read>,
+    /// Operations on the keys that several clients write, in the order in which they ended.
+    pub shared: Vec<Operation>,
     /// Reads without an answer; they tell nothing.
     pub failed_reads: u64,
     /// The highest revision that clients of the same data had been told before; 0 when there was none.
     pub after: i64,
+    /// When the clients started.
+    pub began: Duration,
 }
 
 /// A history in numbers.
@@ -73,7 +85,14 @@ pub struct Summary {
     /// Reads without an answer.
     pub failed_reads: u64,
     /// Longest time without an acknowledged write, between the first one and the end of traffic.
+    /// If no write was acknowledged, the whole duration of the traffic.
     pub longest_stall_ms: u64,
+    /// Answered operations on shared keys. They are not counted as writes or reads above.
+    #[serde(default)]
+    pub shared: u64,
+    /// Operations on shared keys whose outcome is unknown.
+    #[serde(default)]
+    pub shared_unknown: u64,
 }
 
 impl Summary {
@@ -86,14 +105,24 @@ impl Summary {
             reads: self.reads + other.reads,
             failed_reads: self.failed_reads + other.failed_reads,
             longest_stall_ms: self.longest_stall_ms.max(other.longest_stall_ms),
+            shared: self.shared + other.shared,
+            shared_unknown: self.shared_unknown + other.shared_unknown,
         }
     }
 }
 
 impl History {
-    /// The acknowledged writes with their revisions.
+    /// The acknowledged writes to the single-writer keys, with their revisions.
     pub fn acknowledged(&self) -> impl Iterator<Item = (&Put, i64)> {
         self.puts.iter().filter_map(|put| put.acknowledged.map(|revision| (put, revision)))
+    }
+
+    /// The operations on all keys.
+    #[must_use]
+    pub fn operations(&self) -> Vec<Operation> {
+        let puts = self.puts.iter().map(Operation::from);
+        let reads = self.reads.iter().map(Operation::from);
+        puts.chain(reads).chain(self.shared.iter().cloned()).collect()
     }
 
     /// The highest revision that clients have been told.
@@ -101,7 +130,8 @@ impl History {
     pub fn highest_revision(&self) -> i64 {
         let puts = self.acknowledged().map(|(_, revision)| revision);
         let reads = self.reads.iter().map(|read| read.revision);
-        puts.chain(reads).max().unwrap_or(0).max(self.after)
+        let shared = self.shared.iter().filter_map(|it| it.response.revision());
+        puts.chain(reads).chain(shared).max().unwrap_or(0).max(self.after)
     }
 
     /// The history in numbers; traffic ended at `end`.
@@ -113,12 +143,17 @@ impl History {
         let count = acknowledged.len();
         let until = acknowledged.iter().skip(1).copied().chain([end]);
         let stalls = acknowledged.iter().zip(until).map(|(from, to)| to.saturating_sub(*from));
+        let longest_stall = stalls.max().unwrap_or(end.saturating_sub(self.began));
+        let shared_unknown =
+            self.shared.iter().filter(|it| it.response == Response::Unknown).count();
         Summary {
             acknowledged: count as u64,
             unknown: (self.puts.len() - count) as u64,
             reads: self.reads.len() as u64,
             failed_reads: self.failed_reads,
-            longest_stall_ms: stalls.max().map_or(0, |stall| stall.as_millis() as u64),
+            longest_stall_ms: longest_stall.as_millis() as u64,
+            shared: (self.shared.len() - shared_unknown) as u64,
+            shared_unknown: shared_unknown as u64,
         }
     }
 
@@ -134,15 +169,23 @@ impl History {
         gaps.max().unwrap_or_default()
     }
 
-    /// Runs every check on the history.
+    /// Runs every check on the history. An undecided check is reported as a violation;
+    /// [`History::verify`] tells the two apart.
     #[must_use]
     pub fn check(&self) -> Vec<Violation> {
-        let mut found = origin::check(self);
-        found.extend(real_time::check(self));
-        found.extend(lost_write::check(self));
-        found.extend(linearizable::check(self));
-        found.extend(went_on::check(self));
-        found
+        self.verify(Budget::default()).into_violations()
+    }
+
+    /// Runs every check on the history, with this budget for the linearizability search.
+    #[must_use]
+    pub fn verify(&self, budget: Budget) -> Findings {
+        let searched = linearizable::verify(&self.operations(), budget);
+        let mut violations = origin::check(self);
+        violations.extend(real_time::check(self));
+        violations.extend(lost_write::check(self));
+        violations.extend(searched.violations);
+        violations.extend(went_on::check(self));
+        Findings { violations, undecided: searched.undecided }
     }
 }
 
@@ -166,6 +209,16 @@ pub(crate) mod example {
         let (began, ended) = (Duration::from_millis(times.0), Duration::from_millis(times.1));
         let found = found.map(|(value, at)| (value.to_owned(), at));
         Read { key: key.to_owned(), began, ended, revision, found }
+    }
+
+    /// An operation on the shared key `s`.
+    pub(crate) fn shared(times: (u64, u64), request: Request, response: Response) -> Operation {
+        let (began, ended) = (Duration::from_millis(times.0), Duration::from_millis(times.1));
+        Operation { key: "s".to_owned(), began, ended, request, response }
+    }
+
+    pub(crate) fn cas(expected: Option<&str>, value: &str) -> Request {
+        Request::CompareAndSwap { expected: expected.map(str::to_owned), value: value.to_owned() }
     }
 
     pub(crate) fn history(puts: Vec<Put>, reads: Vec<Read>) -> History {
@@ -200,6 +253,13 @@ mod tests {
         let history = history(puts, vec![]);
         assert_eq!(history.summary(Duration::from_millis(80)).longest_stall_ms, 50);
         assert_eq!(history.summary(Duration::from_millis(500)).longest_stall_ms, 440);
+    }
+
+    #[test]
+    fn without_an_acknowledged_write_the_whole_traffic_is_a_stall() {
+        let puts = vec![put("a", "1", (100, 110), None)];
+        let history = History { began: Duration::from_millis(100), ..history(puts, vec![]) };
+        assert_eq!(history.summary(Duration::from_millis(900)).longest_stall_ms, 800);
     }
 
     #[test]

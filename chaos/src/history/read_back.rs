@@ -3,12 +3,12 @@
 //! Statement: at the revision that a write was acknowledged with, the key has the written value.
 //! Source: etcd documentation, "KV API guarantees": a completed operation is durable.
 //!
-//! Old revisions can be read until they are compacted; what was compacted away is counted and
-//! left to [`super::lost_write`], which judges the reads of the current values.
+//! Old revisions can be read until they are compacted. For a write whose revision is compacted, the
+//! current value of its key must be that write or a later one.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use etcd_client::{Error, GetOptions, Txn, TxnOp, TxnOpResponse};
+use etcd_client::{Error, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
 use tokio::time::Instant;
 
 use super::{History, Put};
@@ -24,7 +24,7 @@ const NAME: &str = "every acknowledged write is readable";
 pub struct ReadBack {
     /// Writes that were found as acknowledged.
     pub found: u64,
-    /// Writes whose revision is compacted by now.
+    /// Writes whose revision is compacted by now, and whose key has their value or a later one.
     pub compacted: u64,
     /// Writes that are not there.
     pub lost: Vec<Violation>,
@@ -46,6 +46,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// etcd allows 128 operations in a transaction by default.
 const AT_ONCE: usize = 100;
 
+/// To etcd, revision 0 means the current one.
+const CURRENT: i64 = 0;
+
 /// Reads every acknowledged write of the history back.
 ///
 /// # Errors
@@ -53,6 +56,7 @@ const AT_ONCE: usize = 100;
 pub async fn read_back(history: &History, door: &dyn Door) -> Result<ReadBack, Unreadable> {
     let mut connection = Connection::new(u32::MAX);
     let mut result = ReadBack::default();
+    let mut current: BTreeMap<&str, Answer> = BTreeMap::new();
     let all: Vec<(&Put, i64)> = history.acknowledged().collect();
     for writes in all.chunks(AT_ONCE) {
         if are_all_there(&mut connection, door, writes).await {
@@ -60,16 +64,29 @@ pub async fn read_back(history: &History, door: &dyn Door) -> Result<ReadBack, U
             continue;
         }
         for &(put, revision) in writes {
-            match value_at(&mut connection, door, put, revision).await? {
-                Answer::Compacted => result.compacted += 1,
-                Answer::Value(value) if value.as_deref() == Some(put.value.as_bytes()) => {
+            let then = value_at(&mut connection, door, put, revision).await?;
+            let is_compacted = matches!(then, Answer::Compacted);
+            if is_compacted && !current.contains_key(put.key.as_str()) {
+                current.insert(&put.key, value_at(&mut connection, door, put, CURRENT).await?);
+            }
+            let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
+            match answer.pair() {
+                Some(pair) if is_compacted && is_same_or_later(pair, put, revision) => {
+                    result.compacted += 1;
+                }
+                Some(pair) if !is_compacted && pair.value() == put.value.as_bytes() => {
                     result.found += 1;
                 }
-                Answer::Value(value) => result.lost.push(lost(put, revision, value.as_deref())),
+                other => result.lost.push(lost(put, revision, other.map(KeyValue::value))),
             }
         }
     }
     Ok(result)
+}
+
+fn is_same_or_later(pair: &KeyValue, put: &Put, revision: i64) -> bool {
+    pair.mod_revision() > revision
+        || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
 }
 
 /// Asks for many in one round of consensus. Whatever is amiss is left to asking one by one.
@@ -102,8 +119,17 @@ fn lost(put: &Put, revision: i64, value: Option<&[u8]>) -> Violation {
 }
 
 enum Answer {
-    Value(Option<Vec<u8>>),
+    Value(Option<KeyValue>),
     Compacted,
+}
+
+impl Answer {
+    fn pair(&self) -> Option<&KeyValue> {
+        match self {
+            Self::Value(pair) => pair.as_ref(),
+            Self::Compacted => None,
+        }
+    }
 }
 
 async fn value_at(
@@ -118,10 +144,7 @@ async fn value_at(
         let key = put.key.clone();
         let asked = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
         match connection.ask(door, asked).await {
-            Ok(response) => {
-                let value = response.kvs().first().map(|found| found.value().to_vec());
-                return Ok(Answer::Value(value));
-            }
+            Ok(response) => return Ok(Answer::Value(response.kvs().first().cloned())),
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
                 return Ok(Answer::Compacted);
             }

@@ -52,26 +52,24 @@ pub fn check(history: &History) -> Vec<Violation> {
 }
 
 fn operations(history: &History) -> Vec<Operation> {
-    let puts = history.acknowledged().map(|(put, revision)| Operation {
-        what: format!("the write of `{}` to {}", put.value, put.key),
-        began: put.began,
-        ended: put.ended,
-        revision,
-        writes: true,
+    let answered = history.operations().into_iter().filter_map(|operation| {
+        Some(Operation {
+            revision: operation.response.revision()?,
+            what: operation.describe(),
+            began: operation.began,
+            ended: operation.ended,
+            writes: operation.created_revision(),
+        })
     });
-    let reads = history.reads.iter().map(|read| Operation {
-        what: format!("a read of {}", read.key),
-        began: read.began,
-        ended: read.ended,
-        revision: read.revision,
-        writes: false,
-    });
-    puts.chain(reads).collect()
+    answered.collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{super::example::*, *};
+    use super::{
+        super::{Request, Response, example::*},
+        *,
+    };
 
     #[test]
     fn a_read_behind_an_earlier_write_is_a_violation() {
@@ -86,6 +84,17 @@ mod tests {
     fn two_writes_never_share_a_revision() {
         let puts = vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (6, 9), Some(4))];
         assert_eq!(check(&history(puts, vec![])).len(), 1);
+    }
+
+    #[test]
+    fn a_delete_needs_a_new_revision_only_if_it_found_the_key() {
+        let violations = |found: Option<&str>| {
+            let response = Response::Ok { revision: 4, found: found.map(str::to_owned) };
+            let mut history = history(vec![put("a", "x", (0, 5), Some(4))], vec![]);
+            history.shared.push(shared((6, 9), Request::Delete, response));
+            check(&history).len()
+        };
+        assert_eq!([violations(None), violations(Some("y"))], [0, 1]);
     }
 
     #[test]

@@ -13,10 +13,9 @@ const NAME: &str = "revisions go on after a restore";
 /// Checks the history; the first answer that goes back tells it all.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    let puts = history.acknowledged();
-    let puts = puts.map(|(put, revision)| (put.ended, &put.key, revision));
-    let reads = history.reads.iter();
-    let answers = puts.chain(reads.map(|read| (read.ended, &read.key, read.revision)));
+    let operations = history.operations();
+    let answers =
+        operations.iter().filter_map(|it| Some((it.ended, &it.key, it.response.revision()?)));
     let back = answers.filter(|(_, _, revision)| *revision < history.after);
     let first = back.min_by_key(|(ended, _, _)| *ended);
     let violation = first.map(|(at, key, revision)| Violation {

@@ -1,11 +1,16 @@
 //! Clients that write and read known keys all the while.
 //!
 //! Owns: pace, the share of keys, deadlines, reconnecting, and recording the history.
-//! Always holds: each key has one writer, which waits for the end of one write before the next;
-//! every value is unique; a write without an answer is recorded as unknown.
+//! Always holds: each numbered key has one writer, which waits for the end of one write before the
+//! next; every value is unique; a write without an answer is recorded as unknown.
 //! Deliberately does not know: the way to the cluster; it goes through a [`Door`].
+//!
+//! Three more clients compete for two shared keys with transactions, deletes and leases.
 
 mod connection;
+mod contender;
+mod dice;
+mod mix;
 mod watcher;
 
 use std::{
@@ -25,8 +30,14 @@ use tokio::{
 };
 
 pub use connection::{Connection, PAUSE_AFTER_FAILURE};
+pub(crate) use dice::Dice;
+pub use mix::Removals;
 pub use watcher::{Heard, Watcher};
 
+use self::{
+    contender::{CONTENDERS, Contender},
+    mix::RequestMix,
+};
 use crate::history::{History, Put, Read};
 
 /// The way to the cluster that a client takes.
@@ -60,6 +71,7 @@ pub struct Traffic {
     stop: watch::Sender<bool>,
     ended: mpsc::Receiver<()>,
     factor: Arc<AtomicU32>,
+    removals: Arc<Mutex<Removals>>,
     history: Arc<Mutex<History>>,
 }
 
@@ -73,7 +85,15 @@ impl Traffic {
     ) -> Self {
         let (stop, stopped) = watch::channel(false);
         let (alive, ended) = mpsc::channel(1);
-        let history = Arc::new(Mutex::new(History::default()));
+        let mut spawn = |client: BoxFuture<()>| {
+            let alive = alive.clone();
+            spawn(Box::pin(async move {
+                client.await;
+                drop(alive);
+            }));
+        };
+        let history =
+            Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
         let factor = Arc::new(AtomicU32::new(1));
         let clients = CLIENTS.min(rates.keys.max(1));
         for index in 0..clients {
@@ -94,14 +114,39 @@ impl Traffic {
                     history: history.clone(),
                     stopped: stopped.clone(),
                 };
-                let alive = alive.clone();
-                spawn(Box::pin(async move {
-                    worker.run().await;
-                    drop(alive);
-                }));
+                spawn(Box::pin(worker.run()));
             }
         }
-        Self { stop, ended, factor, history }
+        let removals = Arc::new(Mutex::new(Removals::ALL));
+        let traffic = Self { stop, ended, factor, removals, history };
+        for contender in traffic.contenders(rates, door, clock) {
+            spawn(Box::pin(contender.run()));
+        }
+        traffic
+    }
+
+    fn contenders(&self, rates: Rates, door: &Arc<dyn Door>, clock: Clock) -> Vec<Contender> {
+        let Some(interval) = contender::round_interval(rates) else { return Vec::new() };
+        let started = Instant::now();
+        let contenders = (0..CONTENDERS).map(|index| Contender {
+            connection: Connection::new(2 * CLIENTS + index),
+            mix: RequestMix::new(index, rates.history),
+            started,
+            interval,
+            factor: Arc::clone(&self.factor),
+            removals: Arc::clone(&self.removals),
+            door: Arc::clone(door),
+            clock,
+            history: Arc::clone(&self.history),
+            stopped: self.stop.subscribe(),
+        });
+        contenders.collect()
+    }
+
+    /// Limits how clients remove shared keys. Call it right after [`Traffic::start`]: a lease that
+    /// a client already holds is still used and revoked.
+    pub fn allow_removals(&self, removals: Removals) {
+        *self.removals.lock() = removals;
     }
 
     /// Has clients go at so many times their rate from their next operation on, as far as answers come that fast.

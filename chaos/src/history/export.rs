@@ -1,0 +1,130 @@
+//! Histories as JSON lines, for an independent checker.
+//!
+//! A file holds any number of histories. Each starts with a [`Header`] line, followed by one line
+//! per [`Operation`] in the order of their calls. `chaos/porcupine/README.md` specifies the format.
+
+use std::io::{self, BufRead, Write};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{History, Operation};
+
+/// The version of the format.
+const FORMAT: u32 = 1;
+
+/// The line that starts a history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    format: u32,
+    /// The scenario that was run.
+    pub scenario: String,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The position among the histories of the run, from 0. A restore starts a new history.
+    pub history: usize,
+}
+
+impl Header {
+    /// A header in the current format.
+    #[must_use]
+    pub fn new(scenario: &str, seed: u64, history: usize) -> Self {
+        Self { format: FORMAT, scenario: scenario.to_owned(), seed, history }
+    }
+}
+
+/// An export could not be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportFailed {
+    /// The input could not be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// A line is malformed.
+    #[error("line {0} is neither a header nor an operation: {1}")]
+    Malformed(usize, #[source] serde_json::Error),
+    /// The first line is an operation.
+    #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]
+    NoHeader(usize),
+    /// Another version wrote the file.
+    #[error("format {0} is not supported; export the history again in format {FORMAT}")]
+    Format(u32),
+}
+
+/// Writes one history.
+///
+/// # Errors
+/// When `to` cannot be written.
+pub fn write(to: &mut impl Write, header: &Header, history: &History) -> io::Result<()> {
+    writeln!(to, "{}", serde_json::to_string(header)?)?;
+    let mut operations = history.operations();
+    operations.sort_by_key(|operation| operation.began);
+    operations.iter().try_for_each(|it| writeln!(to, "{}", serde_json::to_string(it)?))
+}
+
+/// Reads all histories of an export.
+///
+/// # Errors
+/// When the input cannot be read or is not in the current format.
+pub fn read(from: impl BufRead) -> Result<Vec<(Header, Vec<Operation>)>, ImportFailed> {
+    let mut histories: Vec<(Header, Vec<Operation>)> = Vec::new();
+    for (number, line) in (1..).zip(from.lines()) {
+        let malformed = |error| ImportFailed::Malformed(number, error);
+        let line: Value = serde_json::from_str(&line?).map_err(malformed)?;
+        if line.get("format").is_some() {
+            let header = Header::deserialize(line).map_err(malformed)?;
+            if header.format != FORMAT {
+                return Err(ImportFailed::Format(header.format));
+            }
+            histories.push((header, Vec::new()));
+        } else {
+            let (_, operations) = histories.last_mut().ok_or(ImportFailed::NoHeader(number))?;
+            operations.push(Operation::deserialize(line).map_err(malformed)?);
+        }
+    }
+    Ok(histories)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{Request, Response, example::*},
+        *,
+    };
+
+    const EXPORT: &str = r#"{"format":1,"scenario":"walk","seed":7,"history":0}
+{"key":"a","call_ns":0,"return_ns":1000000,"op":"put","value":"x","outcome":"unknown"}
+{"key":"s","call_ns":2000000,"return_ns":3000000,"op":"compare_and_swap","expected":"y","value":"z","outcome":"compare_failed","revision":2,"found":null}
+{"key":"s","call_ns":4000000,"return_ns":5000000,"op":"revoke","lease":9,"outcome":"lease_not_found"}
+{"key":"a","call_ns":6000000,"return_ns":7000000,"op":"get","outcome":"ok","revision":2,"found":"x"}
+"#;
+
+    #[test]
+    fn a_history_is_written_in_the_documented_format_and_read_back() {
+        let reads = vec![super::super::example::read("a", (6, 7), 2, Some(("x", 2)))];
+        let mut history = history(vec![put("a", "x", (0, 1), None)], reads);
+        history.shared = vec![
+            shared(
+                (2, 3),
+                cas(Some("y"), "z"),
+                Response::CompareFailed { revision: 2, found: None },
+            ),
+            shared((4, 5), Request::Revoke { lease: 9 }, Response::LeaseNotFound),
+        ];
+        let (mut written, header) = (Vec::new(), Header::new("walk", 7, 0));
+        write(&mut written, &header, &history).unwrap();
+        assert_eq!(String::from_utf8(written).unwrap(), EXPORT);
+
+        let mut operations = history.operations();
+        operations.sort_by_key(|operation| operation.began);
+        let imported = super::read(EXPORT.repeat(2).as_bytes()).unwrap();
+        assert_eq!(imported, vec![(header, operations); 2]);
+    }
+
+    #[test]
+    fn input_in_another_format_is_rejected() {
+        let error = |text: &str| super::read(text.as_bytes()).unwrap_err();
+        assert!(matches!(error(&EXPORT.replace(":1,", ":2,")), ImportFailed::Format(2)));
+        assert!(matches!(error(&EXPORT.replace("revoke", "x")), ImportFailed::Malformed(4, _)));
+        assert!(matches!(error(EXPORT.split_once('\n').unwrap().1), ImportFailed::NoHeader(1)));
+    }
+}

@@ -1,0 +1,48 @@
+//! The result of checks that can pass, fail, or reach no decision.
+
+use std::{fmt, time::Duration};
+
+use crate::Violation;
+
+/// The rule under which [`Findings::into_violations`] reports an undecided check.
+const DECIDED: &str = "every check reaches a decision";
+
+/// A check that could neither confirm nor refute its rule. It is not a pass.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Undecided {
+    /// The rule that was being checked.
+    pub invariant: &'static str,
+    /// The end of the part of the history that it concerns.
+    pub at: Duration,
+    /// Why there is no decision.
+    pub why: String,
+}
+
+impl fmt::Display for Undecided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "could not decide whether {}: {}", self.invariant, self.why)
+    }
+}
+
+/// What the checks found. A history passes only if both lists are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// Rules that are broken.
+    pub violations: Vec<Violation>,
+    /// Checks without a decision.
+    pub undecided: Vec<Undecided>,
+}
+
+impl Findings {
+    /// Both lists as one, so that a caller that only tests for violations cannot take an undecided
+    /// check for a pass.
+    #[must_use]
+    pub fn into_violations(self) -> Vec<Violation> {
+        let undecided = self.undecided.iter().map(|check| Violation {
+            invariant: DECIDED,
+            at: check.at,
+            evidence: check.to_string(),
+        });
+        self.violations.into_iter().chain(undecided).collect()
+    }
+}

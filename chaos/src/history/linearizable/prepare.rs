@@ -1,0 +1,102 @@
+//! Reduces the operations of unknown outcome, each of which would double the search space.
+//!
+//! No reduction changes the verdict:
+//! - A write whose value a response returned did take effect, before that response arrived.
+//! - A write whose value was never returned or compared is dropped. Only a write or delete that
+//!   ignores the value can have followed it, so the order is also valid without it. A write with a
+//!   lease is kept, because a revoke of the lease turns it into a delete.
+//! - A read is dropped, and so is the grant of a lease that no other request names.
+//! - Equal requests, such as deletes, are interchangeable, so the search only counts them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use crate::history::{Operation, Request, Response};
+
+/// The operations on one key, ready for the search.
+pub(super) struct Problem<'a> {
+    /// Sorted by call time.
+    pub(super) required: Vec<Required<'a>>,
+    pub(super) optional: Vec<Optional<'a>>,
+}
+
+/// An operation that every order must contain.
+pub(super) struct Required<'a> {
+    pub(super) operation: &'a Operation,
+    /// The latest time at which it can have taken effect.
+    pub(super) deadline: Duration,
+}
+
+/// Equal requests of unknown outcome. An order may contain any number of them.
+pub(super) struct Optional<'a> {
+    pub(super) request: &'a Request,
+    /// Their call times, sorted.
+    pub(super) calls: Vec<Duration>,
+}
+
+/// Prepares the operations on one key.
+pub(super) fn problem<'a>(operations: &[&'a Operation]) -> Problem<'a> {
+    let mut operations = operations.to_vec();
+    operations.sort_by_key(|operation| operation.began);
+    let uses = Uses::of(&operations);
+    let mut required = Vec::new();
+    let mut optional: BTreeMap<&Request, Vec<Duration>> = BTreeMap::new();
+    for operation in operations {
+        let request = &operation.request;
+        if operation.response != Response::Unknown {
+            required.push(Required { operation, deadline: operation.ended });
+        } else if let Some(returned) = request.value().and_then(|it| uses.returned.get(it)) {
+            required.push(Required { operation, deadline: operation.began.max(*returned) });
+        } else if uses.may_depend_on(request) {
+            optional.entry(request).or_default().push(operation.began);
+        }
+    }
+    let optional = optional.into_iter().map(|(request, calls)| Optional { request, calls });
+    Problem { required, optional: optional.collect() }
+}
+
+/// The values and leases that operations refer to.
+#[derive(Default)]
+struct Uses<'a> {
+    /// When a response first returned each value.
+    returned: BTreeMap<&'a str, Duration>,
+    /// Values that a transaction expected.
+    compared: BTreeSet<&'a str>,
+    /// Leases that a put or a revoke named.
+    leases: BTreeSet<i64>,
+}
+
+impl<'a> Uses<'a> {
+    fn of(operations: &[&'a Operation]) -> Self {
+        let mut uses = Self::default();
+        for operation in operations {
+            if let Some(value) = operation.response.found() {
+                let first = uses.returned.entry(value).or_insert(operation.ended);
+                *first = operation.ended.min(*first);
+            }
+            match &operation.request {
+                Request::CompareAndSwap { expected, .. } => {
+                    uses.compared.extend(expected.as_deref())
+                }
+                Request::Swap { lease, .. } => uses.leases.extend(*lease),
+                Request::Revoke { lease } => uses.leases.extend([*lease]),
+                Request::Get | Request::Put { .. } | Request::Delete | Request::Grant { .. } => {}
+            }
+        }
+        uses
+    }
+
+    /// Whether a response can depend on this request, given that none returned its value.
+    fn may_depend_on(&self, request: &Request) -> bool {
+        match request {
+            Request::Get => false,
+            Request::Delete | Request::Revoke { .. } | Request::Swap { lease: Some(_), .. } => true,
+            Request::Grant { lease } => self.leases.contains(lease),
+            Request::Put { value }
+            | Request::Swap { value, lease: None }
+            | Request::CompareAndSwap { value, .. } => self.compared.contains(value.as_str()),
+        }
+    }
+}

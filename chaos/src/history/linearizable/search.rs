@@ -1,0 +1,119 @@
+//! The search for a valid order of the operations on one key.
+//!
+//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), and one
+//! addition for operations of unknown outcome. Leaving such an operation unused never rules out an
+//! order, so a state is skipped if it was already reached with a subset of them. Orders that use
+//! fewer of them are tried first.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use super::{model::KeyState, prepare::Problem};
+use crate::history::Operation;
+
+/// How a search ended.
+pub(super) enum Conclusion<'a> {
+    Linearizable,
+    /// No valid order exists. The longest valid prefix ends before this operation.
+    StuckAt(&'a Operation),
+    OutOfBudget,
+}
+
+/// The state after a prefix of an order.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Position<'a> {
+    /// The number of required operations that are either in the prefix or in `ready`.
+    admitted: usize,
+    /// Indexes of the required operations that may come next.
+    ready: Vec<usize>,
+    state: KeyState<'a>,
+}
+
+/// How many operations of each optional group a prefix contains, by the index of the group.
+type Used = BTreeMap<usize, usize>;
+
+/// Searches for an order in at most `budget` steps.
+pub(super) fn run<'a>(problem: &Problem<'a>, budget: usize) -> Conclusion<'a> {
+    let mut queue = VecDeque::from([(Position::default().admit(problem), Used::new())]);
+    let mut visited: BTreeMap<Position<'a>, Vec<Used>> = BTreeMap::new();
+    let (mut steps, mut furthest) = (0, (0, 0));
+    while let Some((position, used)) = queue.pop_front() {
+        let Some(due) = position.most_urgent(problem) else { return Conclusion::Linearizable };
+        let earlier = visited.entry(position.clone()).or_default();
+        steps += 1 + earlier.len();
+        if steps > budget {
+            return Conclusion::OutOfBudget;
+        }
+        if earlier.iter().any(|fewer| is_subset(fewer, &used)) {
+            continue;
+        }
+        earlier.push(used.clone());
+        furthest = furthest.max((position.admitted - position.ready.len(), due));
+        for index in position.ready.iter().rev() {
+            if let Some(next) = position.after_required(problem, *index) {
+                queue.push_front((next, used.clone()));
+            }
+        }
+        queue.extend(position.after_optional(problem, &used, problem.required[due].deadline));
+    }
+    Conclusion::StuckAt(problem.required[furthest.1].operation)
+}
+
+fn is_subset(fewer: &Used, more: &Used) -> bool {
+    fewer.iter().all(|(group, count)| more.get(group).is_some_and(|it| it >= count))
+}
+
+impl<'a> Position<'a> {
+    /// The ready operation with the earliest deadline; `None` once the order is complete.
+    fn most_urgent(&self, problem: &Problem<'a>) -> Option<usize> {
+        self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
+    }
+
+    /// Marks as ready every operation that was called before the earliest open deadline.
+    fn admit(mut self, problem: &Problem<'a>) -> Self {
+        while let Some(next) = problem.required.get(self.admitted) {
+            let deadline = self.most_urgent(problem).map(|it| problem.required[it].deadline);
+            if deadline.is_some_and(|deadline| next.operation.began > deadline) {
+                break;
+            }
+            self.ready.push(self.admitted);
+            self.admitted += 1;
+        }
+        self
+    }
+
+    /// The position after a ready operation, if its response is possible here.
+    fn after_required(&self, problem: &Problem<'a>, index: usize) -> Option<Self> {
+        let Operation { request, response, .. } = problem.required[index].operation;
+        self.state.allows(request, response).then(|| {
+            let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
+            Self { admitted: self.admitted, ready, state: self.state.after(request) }.admit(problem)
+        })
+    }
+
+    /// The positions after each optional operation that was called by `now` and changes the state.
+    fn after_optional(
+        &self,
+        problem: &Problem<'a>,
+        used: &Used,
+        now: Duration,
+    ) -> Vec<(Self, Used)> {
+        let mut positions = Vec::new();
+        for (index, group) in problem.optional.iter().enumerate() {
+            let count = used.get(&index).copied().unwrap_or(0);
+            if group.calls.get(count).is_none_or(|call| *call > now) {
+                continue;
+            }
+            let state = self.state.after(group.request);
+            if state != self.state {
+                let mut used = used.clone();
+                used.insert(index, count + 1);
+                let ready = self.ready.clone();
+                positions.push((Self { admitted: self.admitted, ready, state }, used));
+            }
+        }
+        positions
+    }
+}

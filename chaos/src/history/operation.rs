@@ -1,0 +1,184 @@
+//! One client request with its result: the input of the linearizability checker, and one line of
+//! an [export](super::export).
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Put, Read};
+
+/// A request that a client sent, and what came of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operation {
+    /// The key. For a grant or a revoke, the only key that is ever attached to the lease.
+    pub key: String,
+    /// When the client sent the request.
+    #[serde(rename = "call_ns", with = "nanoseconds")]
+    pub began: Duration,
+    /// When the client received the response or gave up.
+    #[serde(rename = "return_ns", with = "nanoseconds")]
+    pub ended: Duration,
+    /// What the client asked for.
+    #[serde(flatten)]
+    pub request: Request,
+    /// What etcd answered.
+    #[serde(flatten)]
+    pub response: Response,
+}
+
+/// A request on one key.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "op", rename_all = "snake_case")]
+pub enum Request {
+    /// A linearizable read.
+    Get,
+    /// A put that does not return the previous value.
+    Put {
+        /// The new value.
+        value: String,
+    },
+    /// A put that returns the previous value.
+    Swap {
+        /// The new value.
+        value: String,
+        /// The lease to attach the key to.
+        lease: Option<i64>,
+    },
+    /// A transaction that writes only if the key has the expected value.
+    CompareAndSwap {
+        /// The expected value; `None` expects that the key does not exist.
+        expected: Option<String>,
+        /// The new value.
+        value: String,
+    },
+    /// A delete that returns the previous value.
+    Delete,
+    /// Grants a lease that does not expire during the history.
+    Grant {
+        /// The lease ID, unique in the history.
+        lease: i64,
+    },
+    /// Revokes a lease, which deletes the key if it is still attached.
+    Revoke {
+        /// The lease ID.
+        lease: i64,
+    },
+}
+
+/// The result of a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub enum Response {
+    /// The request succeeded.
+    Ok {
+        /// The revision in the response header.
+        revision: i64,
+        /// The value before the request. Always `None` for a plain put, a grant and a revoke.
+        found: Option<String>,
+    },
+    /// The comparison of a transaction was false, so nothing was written.
+    CompareFailed {
+        /// The revision in the response header.
+        revision: i64,
+        /// The current value.
+        found: Option<String>,
+    },
+    /// etcd rejected the request because the lease does not exist.
+    LeaseNotFound,
+    /// A timeout or any other error: the request may take effect at any later time, or never.
+    Unknown,
+}
+
+impl Request {
+    /// The value that the request writes if it succeeds.
+    pub(crate) fn value(&self) -> Option<&str> {
+        match self {
+            Self::Put { value } | Self::Swap { value, .. } | Self::CompareAndSwap { value, .. } => {
+                Some(value)
+            }
+            Self::Get | Self::Delete | Self::Grant { .. } | Self::Revoke { .. } => None,
+        }
+    }
+}
+
+impl Response {
+    pub(crate) fn revision(&self) -> Option<i64> {
+        match self {
+            Self::Ok { revision, .. } | Self::CompareFailed { revision, .. } => Some(*revision),
+            Self::LeaseNotFound | Self::Unknown => None,
+        }
+    }
+
+    /// The value that the response returned.
+    pub(crate) fn found(&self) -> Option<&str> {
+        match self {
+            Self::Ok { found, .. } | Self::CompareFailed { found, .. } => found.as_deref(),
+            Self::LeaseNotFound | Self::Unknown => None,
+        }
+    }
+}
+
+impl Operation {
+    /// Whether the response proves that the operation created a new revision.
+    pub(super) fn created_revision(&self) -> bool {
+        let Response::Ok { found, .. } = &self.response else { return false };
+        self.request.value().is_some() || (self.request == Request::Delete && found.is_some())
+    }
+
+    /// Names the operation in the evidence of a violation.
+    pub(super) fn describe(&self) -> String {
+        let key = &self.key;
+        match &self.request {
+            Request::Get => format!("a read of {key}"),
+            Request::Put { value } | Request::Swap { value, .. } => {
+                format!("the write of `{value}` to {key}")
+            }
+            Request::CompareAndSwap { value, .. } => {
+                format!("the compare-and-swap of {key} to `{value}`")
+            }
+            Request::Delete => format!("a delete of {key}"),
+            Request::Grant { lease } => format!("the grant of lease {lease:x}"),
+            Request::Revoke { lease } => format!("a revoke of lease {lease:x}"),
+        }
+    }
+}
+
+impl From<&Put> for Operation {
+    fn from(put: &Put) -> Self {
+        let acknowledged = put.acknowledged.map(|revision| Response::Ok { revision, found: None });
+        Self {
+            key: put.key.clone(),
+            began: put.began,
+            ended: put.ended,
+            request: Request::Put { value: put.value.clone() },
+            response: acknowledged.unwrap_or(Response::Unknown),
+        }
+    }
+}
+
+impl From<&Read> for Operation {
+    fn from(read: &Read) -> Self {
+        let found = read.found.as_ref().map(|(value, _)| value.clone());
+        Self {
+            key: read.key.clone(),
+            began: read.began,
+            ended: read.ended,
+            request: Request::Get,
+            response: Response::Ok { revision: read.revision, found },
+        }
+    }
+}
+
+mod nanoseconds {
+    use std::time::Duration;
+
+    use serde::{Deserialize, Deserializer, Serializer, ser::Error};
+
+    pub(super) fn serialize<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_u64(u64::try_from(time.as_nanos()).map_err(S::Error::custom)?)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
+        u64::deserialize(from).map(Duration::from_nanos)
+    }
+}

@@ -1,0 +1,166 @@
+//! Clients that compete for a few shared keys with transactions, deletes and leases.
+//!
+//! They all send at the same instant, once per round. Requests take milliseconds, so at these rates
+//! they would hardly ever overlap otherwise.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use etcd_client::{
+    Client, Compare, CompareOp, DeleteOptions, Error, KeyValue, LeaseGrantOptions, PutOptions,
+    ResponseHeader, Txn, TxnOp, TxnOpResponse,
+};
+use parking_lot::Mutex;
+use simulator::clock::Clock;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until},
+};
+
+use super::{Connection, Door, Rates, Removals, mix::RequestMix};
+use crate::history::{History, Operation, Request, Response};
+
+/// The number of competing clients.
+pub(super) const CONTENDERS: u32 = 3;
+
+/// A week. The checker assumes that no lease expires during a history.
+const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
+
+/// etcd's error message for a lease that does not exist.
+const LEASE_NOT_FOUND: &str = "requested lease not found";
+
+/// The time between two rounds: one request per two single-writer puts, and at most one round in
+/// each `rates.per`, which keeps the cost low. `None` for traffic without writes.
+pub(super) fn round_interval(rates: Rates) -> Option<Duration> {
+    Some((rates.per * 2 * CONTENDERS).checked_div(rates.puts)?.max(rates.per))
+}
+
+/// One competing client.
+pub(super) struct Contender {
+    pub(super) connection: Connection,
+    pub(super) mix: RequestMix,
+    /// The start of round 0, the same for all clients.
+    pub(super) started: Instant,
+    pub(super) interval: Duration,
+    pub(super) factor: Arc<AtomicU32>,
+    pub(super) removals: Arc<Mutex<Removals>>,
+    pub(super) door: Arc<dyn Door>,
+    pub(super) clock: Clock,
+    pub(super) history: Arc<Mutex<History>>,
+    pub(super) stopped: watch::Receiver<bool>,
+}
+
+impl Contender {
+    pub(super) async fn run(mut self) {
+        loop {
+            let round = self.next_round();
+            tokio::select! {
+                biased;
+                _ = self.stopped.wait_for(|stop| *stop) => return,
+                () = sleep_until(round) => {}
+            }
+            if self.connection.ensure(&*self.door).await.is_ok() {
+                self.take_turn().await;
+            }
+        }
+    }
+
+    /// A client that was held up skips rounds, so that it stays in step with the others.
+    fn next_round(&self) -> Instant {
+        let now = Instant::now();
+        let interval = self.interval / self.factor.load(Relaxed);
+        let into_round = (now - self.started).as_nanos() % interval.as_nanos().max(1);
+        now + (interval - Duration::from_nanos(into_round as u64))
+    }
+
+    async fn take_turn(&mut self) {
+        let removals = *self.removals.lock();
+        let (key, request) = self.mix.next_request(removals);
+        let began = self.clock.elapsed();
+        let (sent_key, sent_request) = (key.clone(), request.clone());
+        let asked = async |client: &mut Client| match send(client, sent_key, sent_request).await {
+            Err(Error::GRpcStatus(status)) if status.message().contains(LEASE_NOT_FOUND) => {
+                Ok(Response::LeaseNotFound)
+            }
+            other => other,
+        };
+        let response = self.connection.ask(&*self.door, asked).await.unwrap_or(Response::Unknown);
+        let operation = Operation { key, began, ended: self.clock.elapsed(), request, response };
+        self.mix.record(&operation);
+        let mut history = self.history.lock();
+        if operation.request == Request::Get && operation.response == Response::Unknown {
+            history.failed_reads += 1;
+        } else {
+            history.shared.push(operation);
+        }
+    }
+}
+
+/// Every request that can return the previous value does, so each write is also checked as a read.
+async fn send(client: &mut Client, key: String, request: Request) -> Result<Response, Error> {
+    Ok(match request {
+        Request::Get => {
+            let answer = client.get(key, None).await?;
+            succeeded(answer.header(), answer.kvs().first())
+        }
+        Request::Put { value } => succeeded(client.put(key, value, None).await?.header(), None),
+        Request::Swap { value, lease } => {
+            // To etcd, lease 0 means no lease.
+            let options = PutOptions::new().with_prev_key().with_lease(lease.unwrap_or(0));
+            let answer = client.put(key, value, Some(options)).await?;
+            succeeded(answer.header(), answer.prev_key())
+        }
+        Request::CompareAndSwap { expected, value } => {
+            compare_and_swap(client, key, expected, value).await?
+        }
+        Request::Delete => {
+            let answer = client.delete(key, Some(DeleteOptions::new().with_prev_key())).await?;
+            succeeded(answer.header(), answer.prev_kvs().first())
+        }
+        Request::Grant { lease } => {
+            let options = LeaseGrantOptions::new().with_id(lease);
+            succeeded(client.lease_grant(LEASE_TTL_SECONDS, Some(options)).await?.header(), None)
+        }
+        Request::Revoke { lease } => succeeded(client.lease_revoke(lease).await?.header(), None),
+    })
+}
+
+async fn compare_and_swap(
+    client: &mut Client,
+    key: String,
+    expected: Option<String>,
+    value: String,
+) -> Result<Response, Error> {
+    let comparison = match expected {
+        Some(expected) => Compare::value(key.clone(), CompareOp::Equal, expected),
+        None => Compare::create_revision(key.clone(), CompareOp::Equal, 0),
+    };
+    let put = TxnOp::put(key.clone(), value, Some(PutOptions::new().with_prev_key()));
+    let transaction =
+        Txn::new().when([comparison]).and_then([put]).or_else([TxnOp::get(key, None)]);
+    let answer = client.txn(transaction).await?;
+    Ok(match (answer.succeeded(), answer.header(), &answer.op_responses()[..]) {
+        (true, header, [TxnOpResponse::Put(put)]) => succeeded(header, put.prev_key()),
+        (false, Some(header), [TxnOpResponse::Get(get)]) => Response::CompareFailed {
+            revision: header.revision(),
+            found: get.kvs().first().map(value_of),
+        },
+        _ => Response::Unknown,
+    })
+}
+
+fn succeeded(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Response {
+    header.map_or(Response::Unknown, |header| Response::Ok {
+        revision: header.revision(),
+        found: found.map(value_of),
+    })
+}
+
+fn value_of(pair: &KeyValue) -> String {
+    String::from_utf8_lossy(pair.value()).into_owned()
+}
