@@ -33,12 +33,28 @@ pub enum Verdict {
     Crash,
     /// The same seed gave different runs.
     Nondeterminism,
+    /// Nothing failed, but a check could not reach a decision.
+    Undecided,
 }
+
+/// Why `--strict` fails a run whose clients never got a write acknowledged.
+const NO_WRITE: &str = "no write was acknowledged, so the checks on the data tested nothing";
 
 /// Exit code for a command line or a scenario file that cannot be understood, or names what is not there (`EX_USAGE`).
 pub const EXIT_BAD_INPUT: u8 = 64;
 
 impl Verdict {
+    /// Every verdict, in the order of their exit codes.
+    pub const ALL: [Self; 6] = [
+        Self::Pass,
+        Self::Safety,
+        Self::Liveness,
+        Self::Crash,
+        Self::Nondeterminism,
+        Self::Undecided,
+    ];
+
+    /// The verdicts that show a failure. [`Verdict::Undecided`] is neither one of them nor a pass.
     pub const FAILED: [Self; 4] = [Self::Safety, Self::Liveness, Self::Crash, Self::Nondeterminism];
 
     /// The exit code that tells it.
@@ -50,13 +66,21 @@ impl Verdict {
             Self::Liveness => 2,
             Self::Crash => 3,
             Self::Nondeterminism => 4,
+            Self::Undecided => 5,
         }
     }
 
     /// The worse of two verdicts, for several runs under one exit code.
     #[must_use]
     pub fn worse(self, other: Self) -> Self {
-        let order = [Self::Pass, Self::Liveness, Self::Crash, Self::Nondeterminism, Self::Safety];
+        let order = [
+            Self::Pass,
+            Self::Undecided,
+            Self::Liveness,
+            Self::Crash,
+            Self::Nondeterminism,
+            Self::Safety,
+        ];
         let rank = |verdict| order.iter().position(|it| *it == verdict);
         if rank(other) > rank(self) { other } else { self }
     }
@@ -70,6 +94,7 @@ impl fmt::Display for Verdict {
             Self::Liveness => "liveness",
             Self::Crash => "crash",
             Self::Nondeterminism => "nondeterminism",
+            Self::Undecided => "undecided",
         })
     }
 }
@@ -130,27 +155,35 @@ impl Report {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
-    /// Held to what is known: who was to fail and passes is not known any more.
+    /// Held to what is known: who was to fail and passes is not known any more. An undecided run
+    /// shows neither the known failure nor its absence, so it stays undecided.
     #[must_use]
     pub fn knowing(mut self, known: Option<&str>) -> Self {
         let Some(known) = known else { return self };
         if self.verdict == Verdict::Pass {
             self.verdict = Verdict::Liveness;
             self.reason = Some(fixed(known));
-        } else {
+        } else if self.verdict != Verdict::Undecided {
             self.known = Some(known.to_owned());
         }
         self
     }
 
-    /// Held to more: with a fault that has tested nothing it has not passed.
+    /// Fails a run that passed although a fault or the traffic tested nothing.
     #[must_use]
     pub fn strictly(mut self) -> Self {
-        if let (Verdict::Pass, Some(fault)) = (self.verdict, self.untested.first()) {
+        if let (Verdict::Pass, Some(reason)) = (self.verdict, self.not_tested().into_iter().next())
+        {
             self.verdict = Verdict::Liveness;
-            self.reason = Some(fault.to_string());
+            self.reason = Some(reason);
         }
         self
+    }
+
+    /// One line for each fault that tested nothing, and one for traffic without an acknowledged write.
+    pub(crate) fn not_tested(&self) -> Vec<String> {
+        let no_write = self.traffic.filter(|it| it.acknowledged == 0).map(|_| NO_WRITE.to_owned());
+        self.untested.iter().map(ToString::to_string).chain(no_write).collect()
     }
 
     /// What the failure means.
@@ -278,13 +311,7 @@ mod tests {
 
     #[test]
     fn every_verdict_has_its_own_exit_code() {
-        let verdicts = [
-            Verdict::Pass,
-            Verdict::Safety,
-            Verdict::Liveness,
-            Verdict::Crash,
-            Verdict::Nondeterminism,
-        ];
+        let verdicts = Verdict::ALL;
         let codes: std::collections::BTreeSet<u8> =
             verdicts.iter().map(|verdict| verdict.exit_code()).chain([EXIT_BAD_INPUT]).collect();
         assert_eq!(codes.len(), verdicts.len() + 1);
@@ -294,5 +321,13 @@ mod tests {
     fn of_many_runs_the_worst_counts() {
         assert_eq!(Verdict::Pass.worse(Verdict::Liveness), Verdict::Liveness);
         assert_eq!(Verdict::Safety.worse(Verdict::Crash), Verdict::Safety);
+        assert_eq!(Verdict::Pass.worse(Verdict::Undecided), Verdict::Undecided);
+        assert_eq!(Verdict::Undecided.worse(Verdict::Liveness), Verdict::Liveness);
+    }
+
+    #[test]
+    fn a_known_failure_does_not_excuse_an_undecided_run() {
+        let report = Report { verdict: Verdict::Undecided, ..Report::sample() };
+        assert_eq!(report.knowing(Some("a bug")).counted(), Verdict::Undecided);
     }
 }

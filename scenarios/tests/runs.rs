@@ -1,16 +1,22 @@
 //! Short runs of the program in the simulated world: a fault does what its sentence says, and so does an option.
 
-use std::{fs, process::Command};
+use std::{collections::BTreeSet, fs, process::Command};
 
+use chaos::history::linearizable::Budget;
+use scenarios::{report::Verdict, scenario::parse, sim, worlds::Request};
 use serde_json::Value;
 
 /// The runs of a story that goes on like this once three members are there.
 fn runs(lines: &str, options: &[&str]) -> Vec<Value> {
-    let file = tempfile::NamedTempFile::new().expect("a file");
     let text = format!(
         "cluster demo: size 3, version 3.5.21\ntraffic: 4 puts and 0 reads per second over 4 keys\n\
          step \"a\"\ncreate the cluster\nexpect 3 members\nstep \"b\"\n{lines}\n"
     );
+    runs_of(&text, options)
+}
+
+fn runs_of(text: &str, options: &[&str]) -> Vec<Value> {
+    let file = tempfile::NamedTempFile::new().expect("a file");
     fs::write(file.path(), text).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
     let output = command.args(["run", "--json"]).arg(file.path()).args(options).output();
@@ -104,4 +110,58 @@ fn a_run_that_takes_too_long_is_a_crash_and_the_next_one_begins() {
     let runs = runs("wait 24h", &["--seeds=2", "--timeout=1ms"]);
     assert_eq!([&runs[0]["verdict"], &runs[1]["verdict"]], ["crash"; 2]);
     assert!(runs[1]["reason"].to_string().contains("did not end within 1ms"));
+}
+
+/// One member with clients, up to its creation.
+const ALONE: &str = "cluster demo: size 1, version 3.5.21\n\
+    traffic: 6 puts and 2 reads per second over 4 keys\nstep \"a\"\ncreate the cluster\n";
+
+#[test]
+fn a_run_without_an_acknowledged_write_is_one_long_stall_and_fails_strict() {
+    let text = format!("{ALONE}use an image that nobody has\nwait 5s\n");
+    let lenient = runs_of(&text, &[]).remove(0);
+    assert_eq!(
+        (&lenient["verdict"], &lenient["traffic"]["acknowledged"]),
+        (&"pass".into(), &0.into())
+    );
+    assert!(lenient["traffic"]["longest_stall_ms"].as_u64() >= Some(5_000), "{lenient}");
+    let strict = runs_of(&text, &["--strict"]).remove(0);
+    assert_eq!(strict["verdict"], "liveness", "{strict}");
+    assert!(strict["reason"].to_string().contains("no write was acknowledged"), "{strict}");
+}
+
+#[test]
+fn the_exported_histories_have_every_run_and_every_kind_of_operation() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let options = ["--seeds=2", "--history", &file.path().to_string_lossy()];
+    let runs = runs_of(&format!("{ALONE}expect 1 member\nwait 15s\n"), &options);
+    assert!(runs.iter().all(|run| run["verdict"] == "pass"), "{runs:?}");
+    let text = fs::read_to_string(file.path()).expect("an export");
+    let lines: Vec<Value> =
+        text.lines().map(|it| serde_json::from_str(it).expect("JSON")).collect();
+    let seeds: Vec<_> = lines.iter().filter_map(|line| line["seed"].as_u64()).collect();
+    assert_eq!(seeds, [1, 2]);
+    let succeeded = lines.iter().filter(|line| line["outcome"] == "ok");
+    let kinds: BTreeSet<_> = succeeded.filter_map(|line| line["op"].as_str()).collect();
+    let all = ["compare_and_swap", "delete", "get", "grant", "put", "revoke", "swap"];
+    assert_eq!(kinds, all.into());
+    assert!(lines.iter().any(|line| line["op"] == "swap" && line["lease"].is_i64()));
+    let overlap = |pair: &[Value]| {
+        pair[0]["key"] == pair[1]["key"]
+            && pair.iter().all(|line| line["value"].is_string())
+            && pair[1]["call_ns"].as_u64() < pair[0]["return_ns"].as_u64()
+    };
+    assert!(lines.windows(2).any(overlap), "two clients write one key at the same time");
+}
+
+#[test]
+fn a_run_whose_check_runs_out_of_budget_is_undecided() {
+    simulator::determinism::prepare_process().expect("nothing drew keys before");
+    let text =
+        format!("{ALONE}expect 1 member\nwait 2s\nfinally\nexpect no invariant was violated\n");
+    let request = Request::new(parse(&text).expect("a scenario"), 1);
+    let request = Request { check_budget: Budget { steps_per_operation: 0 }, ..request };
+    let outcome = sim::run(&request, &mut drop).expect("the simulation starts").outcome;
+    assert_eq!((outcome.verdict, outcome.violations), (Verdict::Undecided, vec![]));
+    assert!(outcome.reason.is_some_and(|it| it.starts_with("could not decide")));
 }

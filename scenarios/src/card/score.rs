@@ -137,6 +137,7 @@ impl Card {
             |of: fn(&Played) -> u64| self.judged().map(of).max().unwrap_or(0) as f64 / 1000.0;
         let (gap, false_for) =
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
+        let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
         let line = |aspect: Aspect, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
         };
@@ -145,11 +146,7 @@ impl Card {
         let unscored = Vec::from_iter(unscored).join("; ");
         vec![
             line(Aspect::Data, "lost or put at risk", &unread),
-            line(
-                Aspect::Service,
-                "quorum put at risk",
-                &format!("; longest gap in writes {gap:.1} s"),
-            ),
+            line(Aspect::Service, "quorum put at risk", &format!("; longest gap in writes {gap}")),
             (Aspect::GetsThere.name(), self.gets_there()),
             line(
                 Aspect::Status,
@@ -204,6 +201,14 @@ mod tests {
         let run = played("a", &json!({"violations": lost, "steps": [{"failed": "nobody to hit"}]}));
         let lines = Card { runs: vec![run], ..Card::default() }.lines();
         assert_eq!(lines[0].1, "lost or put at risk in 1 of 1 runs");
+    }
+
+    #[test]
+    fn an_undecided_run_is_not_judged() {
+        let run = played("a", &json!({"verdict": "undecided", "reason": "could not decide"}));
+        let lines = BTreeMap::from_iter(Card { runs: vec![run], ..Card::default() }.lines());
+        assert_eq!(lines["not judged"], "1 of the runs");
+        assert!(lines["service"].ends_with("longest gap in writes not measured"), "{lines:?}");
     }
 
     #[test]

@@ -49,7 +49,8 @@ pub struct Run {
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
     /// Let nothing pass with a fault that has tested nothing: one that never came, that lasted no
-    /// time, or after which nothing was expected.
+    /// time, or after which nothing was expected. Also fail a run with traffic in which no write was
+    /// acknowledged.
     #[arg(long)]
     pub strict: bool,
     /// Run an operator with this bug, or the one that the file names; `scenarios planted` lists them.
@@ -65,6 +66,9 @@ pub struct Run {
     /// that fails, or else the last one's.
     #[arg(long, value_name = "FILE", value_parser = report_path)]
     pub trace: Option<PathBuf>,
+    /// Write the client histories of all runs as JSON lines, for an independent linearizability checker.
+    #[arg(long, value_name = "FILE", value_parser = report_path)]
+    pub history: Option<PathBuf>,
     /// Write a page with a picture of the run as well. With several runs, a page that lists them, and
     /// one for each that fails.
     #[arg(long, value_name = "FILE|FOLDER", value_parser = report_path)]

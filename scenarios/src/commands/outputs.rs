@@ -6,14 +6,17 @@
 //! Deliberately does not know: how a report or a page looks.
 
 use std::{
-    fs,
+    fs::{self, File},
+    io::{BufWriter, Write},
     path::{Path, PathBuf},
 };
+
+use chaos::history::{History, export};
 
 use super::{CommandFailed, save};
 use crate::{
     cli::Run,
-    report::{Report, Verdict},
+    report::{Report, Subject, Verdict},
     show::{index, junit},
 };
 
@@ -22,6 +25,8 @@ pub(super) struct Outputs<'a> {
     /// Where pages go, when there may be more than one.
     pages: Option<Pages>,
     has_trace_of_a_failure: bool,
+    /// The `--history` file, once the first run has ended.
+    histories: Option<BufWriter<File>>,
 }
 
 /// A page for each run that failed, and one that lists all runs.
@@ -42,13 +47,14 @@ impl<'a> Outputs<'a> {
         let asked = [
             ("junit", options.junit.as_deref()),
             ("trace", options.trace.as_deref()),
+            ("history", options.history.as_deref()),
             ("page", options.page.as_deref()),
             ("html", html),
         ];
         for (option, path) in asked.into_iter().filter_map(|(it, path)| Some((it, path?))) {
             can_be_written(path).map_err(|error| failed(option, path, &error).into_bad_input())?;
         }
-        Ok(Self { options, pages, has_trace_of_a_failure: false })
+        Ok(Self { options, pages, has_trace_of_a_failure: false, histories: None })
     }
 
     /// Writes that there was no run, in place of what earlier ones have left.
@@ -56,8 +62,32 @@ impl<'a> Outputs<'a> {
         if let Some(path) = &self.options.junit {
             write("junit", path, &junit::report(&[]))?;
         }
+        if let Some(path) = &self.options.history {
+            write("history", path, "")?;
+        }
         let index = self.pages.as_ref().map(|it| &it.index).or(self.options.html.as_ref());
         index.map_or(Ok(()), |path| write("html", path, &index::page(&[])))
+    }
+
+    /// Appends the client histories of a run to the `--history` file.
+    pub(super) fn add_histories(
+        &mut self,
+        subject: &Subject,
+        histories: &[History],
+    ) -> Result<(), CommandFailed> {
+        let Some(path) = &self.options.history else { return Ok(()) };
+        let mut append = || {
+            let file = match &mut self.histories {
+                Some(file) => file,
+                unopened => unopened.insert(BufWriter::new(File::create(path)?)),
+            };
+            for (number, history) in histories.iter().enumerate() {
+                let header = export::Header::new(&subject.scenario, subject.seed, number);
+                export::write(file, &header, history)?;
+            }
+            file.flush()
+        };
+        append().map_err(|error| failed("history", path, &error))
     }
 
     /// Writes what there is after another run, the last of these.

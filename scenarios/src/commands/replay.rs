@@ -113,7 +113,7 @@ fn in_text(text: &str) -> Option<Recorded> {
         let line = without_time(line.trim_matches(text::is_blank));
         if let Some(verdict) = line.split_whitespace().next() {
             let is_verdict = |it: &Verdict| it.to_string().to_uppercase() == verdict;
-            let failed = Verdict::FAILED.iter().any(is_verdict);
+            let failed = Verdict::FAILED.iter().chain([&Verdict::Undecided]).any(is_verdict);
             // A summary names nothing in bold but failures.
             let failed = failed || verdict.starts_with("**");
             passed = (passed || is_verdict(&Verdict::Pass)) && !failed;

@@ -10,6 +10,7 @@ use std::{
     sync::Arc,
 };
 
+use chaos::history::History;
 use simulator::determinism::wall_time;
 
 use super::{
@@ -71,6 +72,7 @@ pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
     };
     let mut reports = Vec::new();
     let mut keep = |ran: Played| {
+        outputs.add_histories(&ran.report.subject, &ran.histories)?;
         reports.push(ran.report);
         let page = |report: &Report| ran.recording.page(report, &ran.scenario);
         outputs.add(&reports, &ran.trace, page)
@@ -186,6 +188,7 @@ struct Played {
     scenario: Scenario,
     recording: Recording,
     trace: Vec<String>,
+    histories: Vec<History>,
 }
 
 fn one(
@@ -206,6 +209,7 @@ fn one(
     show.begin(&subject, &scenario);
     let request = Request {
         keep_trace: options.trace.is_some(),
+        keep_histories: options.history.is_some(),
         planted,
         adapter: adapter.cloned(),
         ..Request::new(scenario.clone(), seed)
@@ -226,11 +230,12 @@ fn one(
         remarks.left_out = left_out;
     }
     let trace = std::mem::take(&mut ran.trace);
+    let histories = std::mem::take(&mut ran.outcome.histories);
     let report = recording.report(subject, ran, wall);
     let report = if options.strict { report.strictly() } else { report };
     let report = report.knowing(scenario.run_as.known.as_deref());
     show.end(&report);
-    Ok(Played { report, scenario, recording, trace })
+    Ok(Played { report, scenario, recording, trace, histories })
 }
 
 fn subject(options: &Run, planned: &Planned<'_>, etcd_version: &str) -> Subject {

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::{Violation, history::Summary};
+use chaos::{
+    Violation,
+    history::{History, Summary},
+};
 use simulator::kubernetes::api::Lives;
 
 use crate::report::{Effort, Remarks, Untested, Verdict};
@@ -14,6 +17,8 @@ pub struct Outcome {
     /// Why, when it did not pass.
     pub reason: Option<String>,
     pub traffic: Option<Summary>,
+    /// The client histories in order, if the request asked for them.
+    pub histories: Vec<History>,
     /// What must never happen, and did.
     pub violations: Vec<Violation>,
     /// What the status and the events said, when it did not pass.
@@ -51,6 +56,7 @@ impl Ran {
             verdict: Verdict::Crash,
             reason: Some(reason),
             traffic: None,
+            histories: Vec::new(),
             violations: Vec::new(),
             remarks: None,
             said: Vec::new(),

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
+use chaos::history::linearizable::Budget;
 use clap::ValueEnum;
 
 use crate::{
@@ -45,6 +46,10 @@ pub struct Request {
     pub seed: u64,
     /// Whether to keep the trace.
     pub keep_trace: bool,
+    /// Whether to keep the client histories.
+    pub keep_histories: bool,
+    /// Limits the linearizability search. A run that exhausts it is undecided.
+    pub check_budget: Budget,
     /// The bug that the operator is to have, if any.
     pub planted: Option<&'static Plant>,
     /// What follows the scenario's last step on its cluster, if anything.
@@ -63,6 +68,8 @@ impl Request {
             scenario,
             seed,
             keep_trace: false,
+            keep_histories: false,
+            check_budget: Budget::default(),
             planted: None,
             soak: None,
             adapter: None,

@@ -82,6 +82,7 @@ impl Run<'_> {
         if let Some(violation) = self.violations().first() {
             return Err(Stopped { verdict: Verdict::Safety, reason: violation.to_string() });
         }
+        self.ended_histories.require_decided()?;
         if let Err(why) = self.user.forget(self.histories).await {
             self.note(format!("not deleted: {why}"));
         }

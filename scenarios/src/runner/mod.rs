@@ -9,6 +9,7 @@ mod data;
 mod episodes;
 mod expect;
 mod faults;
+mod histories;
 mod remarks;
 mod said;
 mod schedule;
@@ -20,7 +21,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     Observation, Violation,
-    history::{History, Summary, heard},
+    history::{History, Summary},
     invariants::{Invariant, Watch},
     traffic::{Rates, Traffic, Watcher},
 };
@@ -83,6 +84,7 @@ pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event))
         watcher: None,
         in_git_with_a_backup: false,
         settled_history: Vec::new(),
+        ended_histories: histories::Histories::new(request),
         summary: Summary::default(),
         last: None,
         second_clusters: second_cluster::SecondClusters::default(),
@@ -155,6 +157,7 @@ struct Run<'a> {
     in_git_with_a_backup: bool,
     /// Violations found in the histories of clients that have stopped.
     settled_history: Vec<Violation>,
+    ended_histories: histories::Histories,
     summary: Summary,
     last: Option<Observation>,
     second_clusters: second_cluster::SecondClusters,
@@ -315,12 +318,6 @@ impl Run<'_> {
         self.watcher = watches.then(|| self.user.start_watcher());
     }
 
-    /// A write that whoever watches was not told of.
-    fn unheard(&self, history: &History) -> Option<Violation> {
-        let watcher = self.watcher.as_ref()?;
-        heard::check(history, &watcher.heard(), self.user.elapsed())
-    }
-
     /// Starts clients with a history of their own, if the scenario has any.
     fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|traffic| {
@@ -334,6 +331,7 @@ impl Run<'_> {
         });
         if let Some(traffic) = &self.traffic {
             traffic.history().after = self.told;
+            traffic.allow_removals(self.ended_histories.removals);
         }
     }
 
@@ -408,9 +406,7 @@ impl Run<'_> {
         };
         traffic.stop().await;
         let history = traffic.history();
-        self.settled_history.extend(history.check());
-        let unheard = self.unheard(&history);
-        self.settled_history.extend(unheard);
+        self.end_history(&history);
         self.told = history.highest_revision();
         self.summary = self.summary.and(history.summary(self.user.elapsed()));
     }
@@ -424,9 +420,7 @@ impl Run<'_> {
         let mut all = self.watch.violations().to_vec();
         all.extend(self.user.world.noticed());
         all.extend(self.settled_history.iter().cloned());
-        let history = self.history();
-        all.extend(history.check());
-        all.extend(self.unheard(&history));
+        all.extend(self.verify(&self.history()).violations);
         all
     }
 
@@ -442,6 +436,8 @@ impl Run<'_> {
         }
         if ended.is_err() {
             self.read_back_all_the_same().await;
+        } else {
+            self.wait_for_the_watcher().await;
         }
         self.stop_traffic().await;
         let violations = self.violations();
@@ -458,6 +454,7 @@ impl Run<'_> {
         let has_failed = !violations.is_empty() || ended.is_err();
         let said = if has_failed { self.said().await } else { Vec::new() };
         let remarks = self.remarks(&ended).await;
+        let ended = ended.and_then(|()| self.ended_histories.require_decided());
         let (verdict, reason) = match (violations.first(), ended) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),
@@ -466,7 +463,8 @@ impl Run<'_> {
         Outcome {
             verdict,
             reason,
-            traffic: self.scenario.traffic.map(|_| self.summary),
+            traffic: self.traffic_summary(),
+            histories: self.ended_histories.kept.unwrap_or_default(),
             violations,
             said,
             remarks,

@@ -76,7 +76,7 @@ impl Show for Human {
     }
 
     fn end(&mut self, report: &Report) {
-        if self.quiet && (report.untested.is_empty() || report.verdict != Verdict::Pass) {
+        if self.quiet && (report.not_tested().is_empty() || report.verdict != Verdict::Pass) {
             return;
         }
         if self.brief && report.verdict == Verdict::Pass {
@@ -144,8 +144,8 @@ impl Show for Human {
 
 impl Human {
     fn untested(&mut self, report: &Report) {
-        for fault in &report.untested {
-            self.say(&self.paint.red(&fault.to_string()));
+        for line in report.not_tested() {
+            self.say(&self.paint.red(&line));
         }
     }
 
@@ -176,11 +176,14 @@ fn clients(report: &Report) -> Option<String> {
     let traffic = report.traffic?;
     Some(format!(
         "clients: {} writes acknowledged, {} unknown; {} reads, {} without an answer; \
+         {} operations on shared keys, {} unknown; \
          longest time without an acknowledged write: {}",
         traffic.acknowledged,
         traffic.unknown,
         traffic.reads,
         traffic.failed_reads,
+        traffic.shared,
+        traffic.shared_unknown,
         short(std::time::Duration::from_millis(traffic.longest_stall_ms)),
     ))
 }

@@ -56,11 +56,11 @@ fn suite(xml: &mut String, run: &Report) {
         }
         None => case(&mut cases, &subject.scenario, "verdict", 0.0, verdict.as_deref()),
     }
-    if !run.untested.is_empty() {
-        let faults: Vec<String> = run.untested.iter().map(ToString::to_string).collect();
-        let faults = escape(&faults.join("\n"));
+    let not_tested = run.not_tested();
+    if !not_tested.is_empty() {
+        let lines = escape(&not_tested.join("\n"));
         // Writing to a String cannot fail.
-        let _ = writeln!(cases, "    <system-out>{faults}</system-out>");
+        let _ = writeln!(cases, "    <system-out>{lines}</system-out>");
     }
     let tests = run.steps.len() + 1;
     let time = run.wall.as_secs_f64();
@@ -105,5 +105,11 @@ mod tests {
         assert!(xml.contains("safety: a &lt; b &amp; &quot;c&quot;"), "{xml}");
         assert!(xml.contains("\nstatus: Ready=False: InvalidSpec: why\n"), "{xml}");
         assert!(xml.contains("reproduce: scenarios run walk --seed 7"), "{xml}");
+    }
+
+    #[test]
+    fn an_undecided_run_is_a_failure() {
+        let xml = report(&[Report { verdict: Verdict::Undecided, ..Report::sample() }]);
+        assert!(xml.contains("failures=\"1\"") && xml.contains("message=\"undecided: "), "{xml}");
     }
 }

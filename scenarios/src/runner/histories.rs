@@ -1,0 +1,100 @@
+//! Checks each client history when its clients stop, and keeps what the outcome of the run needs.
+
+use chaos::{
+    history::{Findings, History, Summary, Undecided, heard, linearizable::Budget},
+    traffic::Removals,
+};
+
+use super::{LOOK_EVERY, Run, Stopped};
+use crate::{
+    report::Verdict,
+    run::Request,
+    scenario::{Expectation, Instruction, actions::data::NOTE_MOMENT},
+};
+
+/// The histories of a run that have ended.
+pub(super) struct Histories {
+    /// How clients may remove shared keys in this run.
+    pub(super) removals: Removals,
+    /// The histories themselves, if the request asks for them.
+    pub(super) kept: Option<Vec<History>>,
+    budget: Budget,
+    /// The first check that reached no decision.
+    undecided: Option<Undecided>,
+}
+
+impl Histories {
+    pub(super) fn new(request: &Request) -> Self {
+        Self {
+            removals: removals(request),
+            kept: request.keep_histories.then(Vec::new),
+            budget: request.check_budget,
+            undecided: None,
+        }
+    }
+
+    /// Fails if a check of any history reached no decision.
+    pub(super) fn require_decided(&self) -> Result<(), Stopped> {
+        self.undecided.as_ref().map_or(Ok(()), |check| {
+            Err(Stopped { verdict: Verdict::Undecided, reason: check.to_string() })
+        })
+    }
+}
+
+/// The comparison with a noted moment takes a missing key for lost data. A restore lets leases
+/// that have been revoked since expire soon, so runs that may note a moment use no leases. Runs
+/// that compare after clients have written again also use no deletes.
+fn removals(request: &Request) -> Removals {
+    let scenario = &request.scenario;
+    let has =
+        |wanted: Instruction| scenario.steps.iter().any(|it| it.instructions.contains(&wanted));
+    let compares_later = has(Instruction::Expect(Expectation::MomentReadable))
+        || scenario.finally.contains(&Expectation::MomentReadable);
+    let may_note = request.soak.is_some() || has(NOTE_MOMENT.once());
+    Removals { deletes: !compares_later, leases: !may_note }
+}
+
+impl Run<'_> {
+    /// Runs every check on a history, including the delivery of its writes to the watcher.
+    pub(super) fn verify(&self, history: &History) -> Findings {
+        let mut findings = history.verify(self.ended_histories.budget);
+        if let Some(watcher) = &self.watcher {
+            let watched = heard::verify(history, &watcher.heard(), self.user.elapsed());
+            findings.violations.extend(watched.violations);
+            findings.undecided.extend(watched.undecided);
+        }
+        findings
+    }
+
+    /// Checks the history of clients that have stopped, and records the result.
+    pub(super) fn end_history(&mut self, history: &History) {
+        let Findings { violations, undecided } = self.verify(history);
+        self.settled_history.extend(violations);
+        let ended = &mut self.ended_histories;
+        ended.undecided = ended.undecided.take().or(undecided.into_iter().next());
+        if let Some(kept) = &mut ended.kept {
+            kept.push(history.clone());
+        }
+    }
+
+    /// Waits until the watcher has received the writes so far, or they are overdue. Otherwise the
+    /// last minute of a run would pass unchecked.
+    pub(super) async fn wait_for_the_watcher(&self) {
+        let (Some(traffic), Some(watcher)) = (&self.traffic, &self.watcher) else { return };
+        let until = self.user.elapsed();
+        let is_behind = || heard::is_behind(&traffic.history(), &watcher.heard(), until);
+        while is_behind() && self.user.elapsed() < until + heard::WITHIN {
+            self.user.pass(LOOK_EVERY).await;
+        }
+    }
+
+    /// The numbers of all histories. Without an acknowledged write the whole run is one stall,
+    /// even if the clients never started.
+    pub(super) fn traffic_summary(&self) -> Option<Summary> {
+        let mut summary = self.summary;
+        if summary.acknowledged == 0 {
+            summary.longest_stall_ms = self.user.elapsed().as_millis() as u64;
+        }
+        self.scenario.traffic.map(|_| summary)
+    }
+}
