@@ -1,0 +1,31 @@
+//! Runs the linearizability checker on an exported history file that it reads from standard input.
+//!
+//! Prints one line per history: `linearizable`, `not-linearizable` or `undecided`.
+//! `chaos/porcupine` compares these verdicts with Porcupine's.
+
+use std::{io, process::ExitCode};
+
+use chaos::history::{
+    export,
+    linearizable::{Budget, verify},
+};
+
+fn main() -> ExitCode {
+    let histories = match export::read(io::stdin().lock()) {
+        Ok(histories) => histories,
+        Err(error) => {
+            eprintln!("error: failed to read the histories: {error}");
+            return ExitCode::FAILURE;
+        }
+    };
+    for (_, operations) in histories {
+        let findings = verify(&operations, Budget::default());
+        let verdict = match (&findings.violations[..], &findings.undecided[..]) {
+            ([], []) => "linearizable",
+            ([], _) => "undecided",
+            _ => "not-linearizable",
+        };
+        println!("{verdict}");
+    }
+    ExitCode::SUCCESS
+}
