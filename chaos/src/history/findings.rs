@@ -24,7 +24,7 @@ impl fmt::Display for Undecided {
     }
 }
 
-/// What the checks found. A history passes only if both lists are empty.
+/// The results of the checks. A history passes only if both lists are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     /// Rules that are broken.

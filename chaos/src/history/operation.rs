@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Put, Read};
 
-/// A request that a client sent, and what came of it.
+/// A request that a client sent, with its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
     /// The key. For a grant or a revoke, the only key that is ever attached to the lease.
@@ -18,10 +18,10 @@ pub struct Operation {
     /// When the client received the response or gave up.
     #[serde(rename = "return_ns", with = "nanoseconds")]
     pub ended: Duration,
-    /// What the client asked for.
+    /// The request.
     #[serde(flatten)]
     pub request: Request,
-    /// What etcd answered.
+    /// The response from etcd.
     #[serde(flatten)]
     pub response: Response,
 }

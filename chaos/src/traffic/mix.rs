@@ -32,7 +32,7 @@ struct Lease {
     was_used: bool,
 }
 
-/// What one client remembers between its requests.
+/// The state that one client keeps between its requests.
 pub(super) struct RequestMix {
     client: u32,
     history: u32,

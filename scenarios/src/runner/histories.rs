@@ -1,4 +1,4 @@
-//! Checks each client history when its clients stop, and keeps what the outcome of the run needs.
+//! Checks each client history when its clients stop, and keeps the results for the outcome of the run.
 
 use chaos::{
     history::{Findings, History, Summary, Undecided, heard, linearizable::Budget},
