@@ -18,7 +18,7 @@ use super::{
 use crate::{
     execute::{Executor, Outcome, WriteFailed},
     observe::{Objects, Observed},
-    plan::{Action, Plan, audit::audit, plan},
+    plan::{Action, Plan, Waiting, audit::audit, plan},
     report,
 };
 
@@ -34,7 +34,14 @@ impl Reconcile<'_> {
             ControlFlow::Break(again) => return Ok(again),
         };
         let mut plan = plan(desired, &look.observed, context.backend.clock.now());
-        debug!(cluster = desired.identity.name, ?plan, "planned");
+        debug!(
+            cluster = desired.identity.name,
+            rule = plan.rule,
+            action = plan.action.as_ref().map(Action::name),
+            waiting = plan.waiting.as_ref().map(Waiting::name),
+            ?plan,
+            "planned"
+        );
         let may_act = self.prepare(&plan, &mut look.observed).await;
         let done = match may_act {
             Ok(true) => self.carry_out(&plan, &look).await,

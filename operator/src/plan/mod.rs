@@ -30,6 +30,7 @@ mod join;
 mod loss;
 mod maintenance;
 mod moves;
+mod names;
 mod others;
 mod peers;
 mod question;
@@ -66,6 +67,7 @@ pub use question::Question;
 
 pub use restore::Restoring;
 pub(crate) use rollout::is_made_by_newer;
+pub use rules::rule_names;
 pub use task::{BackupReason, Task};
 pub(crate) use volumes::{are_growing, largest_volume};
 pub use waiting::Waiting;

@@ -95,12 +95,27 @@ const RULES: [(&str, Known, Option<Unknown>); 24] = [
     ("wait until members reach each other as wanted", |cluster, _| peers::wait(cluster), None),
 ];
 
-/// Those that come before the order of work, while there is no membership to work on.
-pub(super) const SPARE_OTHERS: &str = "leave objects of others as they are";
-pub(super) const BEGIN: &str = "begin the cluster";
-pub(super) const RESTORE_IN_PLACE: &str = "have a backup take the place of the cluster's data";
-pub(super) const RECOVER: &str = "recover a lost quorum";
-const GROW_VOLUMES: &str = "have volumes grow";
+/// Defines a constant for each rule outside [`RULES`], and lists them for [`rule_names`].
+macro_rules! other_rules {
+    ($($constant:ident = $name:literal;)+) => {
+        $(pub(super) const $constant: &str = $name;)+
+        const OTHER_RULES: &[&str] = &[$($constant),+];
+    };
+}
+
+// Those that come before the order of work, while there is no membership to work on.
+other_rules! {
+    SPARE_OTHERS = "leave objects of others as they are";
+    BEGIN = "begin the cluster";
+    RESTORE_IN_PLACE = "have a backup take the place of the cluster's data";
+    RECOVER = "recover a lost quorum";
+    GROW_VOLUMES = "have volumes grow";
+}
+
+/// Every name that [`Plan::rule`](super::Plan::rule) can have.
+pub fn rule_names() -> impl Iterator<Item = &'static str> {
+    OTHER_RULES.iter().copied().chain(RULES.into_iter().map(|(name, ..)| name))
+}
 
 fn act(action: Option<Action>) -> Step {
     action.map_or(Step::Settled, Step::Act)

@@ -1,0 +1,37 @@
+//! Names of actions and waiting reasons, as the `planned` log event gives them.
+
+use super::{Action, Waiting};
+
+/// Defines `NAMES` and `name` from one list of variants. The `match` is exhaustive, so a variant
+/// that is missing from the list does not compile.
+macro_rules! variant_names {
+    ($type:ident: $($variant:ident),+ $(,)?) => {
+        impl $type {
+            /// The names of all variants.
+            pub const NAMES: &'static [&'static str] = &[$(stringify!($variant)),+];
+
+            /// The name of the variant. Unlike `reason`, no two variants share it.
+            #[must_use]
+            pub fn name(&self) -> &'static str {
+                match self {
+                    $(Self::$variant { .. } => stringify!($variant)),+
+                }
+            }
+        }
+    };
+}
+
+variant_names! {
+    Action: AddLearner, Promote, MoveLeader, RemoveMember, PassLeadership, RemoveOther,
+    UpdatePeerUrl, RestartPod, UpdateImage, WakeKubelet, GrowVolume, KeepVolume, DisarmAlarm,
+    Defragment, DisarmSpaceAlarm, EnableDowngrade, CancelDowngrade, DeleteClaim,
+}
+
+variant_names! {
+    Waiting: FirstMembers, Restoring, RestorePending, MembershipUnknown, QuorumLost, Recovering,
+    LearnerStarting, LearnerBehind, QuorumAtRisk, Leftovers, VolumeGoing, VoterUnhealthy, Fenced,
+    NotFenced, Rollout, OutsideWindow, Defragmentation, VersionRefused, SpecRefused,
+    VolumeShrinkRefused, StorageClassRefused, NewerOperator, Stopping, ForeignMember, JoinRefused,
+    Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
+    VolumesNotTaken, LoginRequired, KubernetesRefuses,
+}
