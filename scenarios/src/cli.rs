@@ -17,7 +17,7 @@ pub use self::{
     any_operator::{AnyOperator, Card, TryAdapter},
     life::{Compare, Soak},
     run::Run,
-    search::{Ci, Fuzz, Planted, Shard, Shrink, Sweep},
+    search::{Ci, Fuzz, Merge, Planted, Shard, Shrink, Sweep},
 };
 pub use crate::run::WorldKind;
 
@@ -72,6 +72,9 @@ pub enum Command {
     /// Holds a commit to the scenarios, to what was found before, and to new stories.
     #[command(after_help = EXIT_CODES)]
     Ci(Ci),
+    /// Joins the results of a campaign's shards into one report, with one entry per cause of failure.
+    #[command(after_help = EXIT_CODES)]
+    Merge(Merge),
     /// Takes any operators through the same stories, and gives each a score card.
     Card(Card),
     /// Has an operator make one cluster, and shows what its adapter reads of it.

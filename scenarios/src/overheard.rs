@@ -1,8 +1,9 @@
-//! What the operator itself calls an error in its logs.
+//! Captures the errors and the plans that the operator in this process logs.
 //!
-//! Owns: listening to the logs of the operator that runs in this process, for as long as a run goes.
-//! Always holds: each thread hears its own operator: a simulation is one thread. An operator in
-//! another process is not heard.
+//! Each thread has its own records, because a simulation runs on one thread. The logs of an operator
+//! in another process are not captured.
+
+mod plans;
 
 use std::{cell::RefCell, fmt};
 
@@ -10,12 +11,18 @@ use tracing::{
     Event, Level, Metadata, Subscriber,
     field::{Field, Visit},
     level_filters::LevelFilter,
+    subscriber::Interest,
 };
 use tracing_subscriber::{
     Layer,
     layer::{Context, Filter},
     registry::LookupSpan,
 };
+
+pub use self::plans::{Planned, Plans, take_plans};
+
+/// The invariant that an error in the operator's log violates.
+pub(crate) const LOGS_NO_ERROR: &str = "the operator reports no bug of its own";
 
 thread_local! {
     static HEARD: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -24,7 +31,7 @@ thread_local! {
 /// More of them tell nothing new.
 const ENOUGH: usize = 20;
 
-/// Hears errors of the operator.
+/// The layer that records the errors and the plans of the operator.
 #[derive(Debug)]
 pub struct Overhear;
 
@@ -40,23 +47,36 @@ pub fn layer<S>() -> impl Layer<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    Overhear.with_filter(OnlyItsErrors)
+    Overhear.with_filter(ErrorsAndPlans)
 }
 
-struct OnlyItsErrors;
+struct ErrorsAndPlans;
 
-impl<S> Filter<S> for OnlyItsErrors {
+fn is_captured(metadata: &Metadata<'_>) -> bool {
+    metadata.target().starts_with("operator")
+        && (*metadata.level() == Level::ERROR || plans::is_planned(metadata))
+}
+
+impl<S> Filter<S> for ErrorsAndPlans {
     fn enabled(&self, metadata: &Metadata<'_>, _: &Context<'_, S>) -> bool {
-        *metadata.level() == Level::ERROR && metadata.target().starts_with("operator")
+        is_captured(metadata)
+    }
+
+    /// Decides once per call site, so that the debug events of libraries stay cheap.
+    fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
+        if is_captured(metadata) { Interest::always() } else { Interest::never() }
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
-        Some(LevelFilter::ERROR)
+        Some(LevelFilter::DEBUG)
     }
 }
 
 impl<S: Subscriber> Layer<S> for Overhear {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        if *event.metadata().level() != Level::ERROR {
+            return plans::record(event);
+        }
         let mut text = Text(String::new());
         event.record(&mut text);
         HEARD.with_borrow_mut(|heard| {

@@ -1,4 +1,4 @@
-//! A campaign that somebody ends: nothing that it has found by then is missing.
+//! Campaigns as users run them: stopped by a signal, with saved scenarios, and merged from shards.
 
 use std::{
     fs,
@@ -6,6 +6,8 @@ use std::{
     path::Path,
     process::{Child, Command, Stdio},
 };
+
+use serde_json::{Value, json};
 
 /// A campaign that has many more seeds than it will run, writing into the folder.
 fn campaign(folder: &Path, more: &[&str]) -> Child {
@@ -165,4 +167,116 @@ fn a_scenario_is_not_taken_for_the_name_of_a_report() {
         assert!(code == Some(64) && told.contains("would be written over"), "{told}");
         assert_eq!(read(folder.path(), "a.scenario"), WAITS);
     }
+}
+
+/// An operator bug that every scenario shows as soon as its cluster starts.
+const CHEAP_BUG: &str = "--planted claim-of-a-member";
+
+/// The standard output and the exit code of a command.
+fn scenarios(folder: &Path, line: &str) -> (String, Option<i32>) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
+    command.args(line.split(' ')).env_remove("GITHUB_STEP_SUMMARY").current_dir(folder);
+    let output = command.output().expect("the program runs");
+    (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.code())
+}
+
+fn json(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
+}
+
+fn save(folder: &Path, file: &str, text: &str) {
+    let path = folder.join(file);
+    fs::create_dir_all(path.parent().expect("a parent")).expect("created");
+    fs::write(path, text).expect("written");
+}
+
+const CREATES: &str = "cluster demo: size 3, version 3.5.21\nstep \"a\"\n  create the cluster\n";
+
+#[test]
+fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
+    let root = tempfile::tempdir().expect("a folder");
+    let root = root.path();
+    for shard in 1..=2 {
+        let options = format!("--seeds 2 --shard {shard}/2 --keep-going --no-shrink {CHEAP_BUG}");
+        assert_eq!(scenarios(root, &format!("fuzz {options} --out shards/{shard}")).1, Some(1));
+    }
+    let (text, code) = scenarios(root, "merge shards --shrink-for 2s");
+    assert_eq!((text.matches("reproduce:").count(), code), (1, Some(1)), "{text}");
+    assert!(text.ends_with("2 of 2 runs failed, 1 cause, 2 of 2 shards merged\n"), "{text}");
+    let report = json(&read(root, "merged/report.json"));
+    assert_eq!(report["causes"][0]["seeds"], json!([1, 2]));
+    let failed = report["failed"].as_array().expect("a list");
+    assert_eq!(failed.iter().filter(|found| found["tried"] != 0).count(), 1);
+    let begun = |coverage: &Value| coverage["begin the cluster"].as_u64().expect("reached");
+    let of_shard = |shard| {
+        let result = json(&read(root, &format!("shards/{shard}/result-{shard}-of-2.json")));
+        begun(&result["tally"]["coverage"]["rules"])
+    };
+    assert_eq!(begun(&report["coverage"]["rules"]["reached"]), of_shard(1) + of_shard(2));
+    assert!(report["cpu_s"].as_f64() > Some(0.0));
+    for file in ["summary.md", "junit.xml", "index.html"] {
+        assert_eq!(read(root, &format!("merged/{file}")).matches("2 seeds: 1, 2").count(), 1);
+    }
+    let example = report["causes"][0]["example"]["scenario"].as_str().expect("a file");
+    let page = read(root, &example.replace(".scenario", ".html"));
+    assert!(page.contains("during: begin the cluster"), "{page}");
+
+    save(root, example, &format!("known to fail: \"bug 7\"\n{CREATES}  wait 10s\n"));
+    let (text, code) = scenarios(root, "merge shards");
+    assert!(code == Some(0) && text.contains("2 more with a known cause"), "{text}");
+}
+
+#[test]
+fn a_known_cause_does_not_fail_any_shard_and_another_cause_does() {
+    let root = tempfile::tempdir().expect("a folder");
+    let root = root.path();
+    let known = format!("known to fail: \"bug 7\"\n{CREATES}  wait 10s\n");
+    save(root, "found/deleted-claim.scenario", &known);
+    let campaign = format!("fuzz --seeds 2 --shard 2/2 --out found --json {CHEAP_BUG}");
+    let (text, code) = scenarios(root, &campaign);
+    assert_eq!((&json(&text)["known"][0]["seeds"], code), (&json!([2]), Some(0)), "{text}");
+    assert!(!root.join("found/fuzz-2.scenario").exists());
+
+    let other = format!("known to fail: \"bug 8\"\n{CREATES}  expect 3 members within 10ms\n");
+    save(root, "found/deleted-claim.scenario", &other);
+    let (text, code) = scenarios(root, &format!("{campaign} --no-shrink"));
+    assert_eq!((&json(&text)["causes"][0]["seeds"], code), (&json!([2]), Some(1)), "{text}");
+}
+
+#[test]
+fn a_file_that_is_known_to_fail_and_passes_fails_the_campaign() {
+    let root = tempfile::tempdir().expect("a folder");
+    save(root.path(), "fuzz-1.scenario", &format!("known to fail: \"bug 7\"\n{WAITS}"));
+    let (text, code) = scenarios(root.path(), "fuzz --seeds 1");
+    assert!(code == Some(2) && text.contains("take that line out"), "{text}");
+}
+
+#[test]
+fn merge_does_not_pass_without_every_shard_or_the_required_coverage() {
+    let root = tempfile::tempdir().expect("a folder");
+    let root = root.path();
+    // The saved file replaces the only seed, so no scenario is generated.
+    save(root, "shards/fuzz-1.scenario", WAITS);
+    assert_eq!(scenarios(root, "merge shards").1, Some(64));
+    assert_eq!(scenarios(root, "fuzz --seeds 1 --shard 1/2 --out shards").1, Some(0));
+    let (text, code) = scenarios(root, "merge shards");
+    assert!(code == Some(3) && text.contains("shard 2/2 is missing"), "{text}");
+    assert!(read(root, "merged/junit.xml").contains("failures=\"1\""));
+    assert_eq!(scenarios(root, "fuzz --seeds 1 --shard 2/2 --out shards").1, Some(0));
+    assert_eq!(scenarios(root, "merge shards").1, Some(0));
+    for command in ["merge shards", "fuzz --seeds 1 --out shards"] {
+        let (text, code) = scenarios(root, &format!("{command} --require-coverage"));
+        assert!(code == Some(2) && text.contains("never reached: AddLearner"), "{text}");
+    }
+}
+
+#[test]
+fn merge_reports_a_scenario_file_that_failed_in_a_shard_of_ci() {
+    let root = tempfile::tempdir().expect("a folder");
+    let root = root.path();
+    save(root, "b.scenario", &format!("{CREATES}  expect 3 members within 10ms\n"));
+    scenarios(root, "ci b.scenario --for 1ms --no-shrink");
+    let (text, code) = scenarios(root, "merge report");
+    assert!(code == Some(2) && text.contains("1 of 1 scenario files failed"), "{text}");
+    assert!(read(root, "merged/summary.md").contains("**b.scenario, seed 1**: liveness"));
 }

@@ -31,6 +31,9 @@ pub struct Fuzz {
     /// to have reached them by then is a failure.
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u64).range(1..))]
     pub until_reached: Option<u64>,
+    /// Fail if a planner rule, an action or a waiting reason was never reached.
+    #[arg(long)]
+    pub require_coverage: bool,
     /// Leave failing scenarios as they are.
     #[arg(long)]
     pub no_shrink: bool,
@@ -46,7 +49,7 @@ pub struct Fuzz {
     /// Try an operator with this bug; `scenarios planted` has their names.
     #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
     pub planted: Option<&'static Plant>,
-    /// Folder for the scenarios that fail.
+    /// Folder for the scenarios that fail, and for the result that `scenarios merge` reads.
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     pub out: PathBuf,
     /// Write a page with a picture beside each scenario that fails.
@@ -64,7 +67,8 @@ pub struct Fuzz {
     /// Seconds between two lines of progress where standard error is no terminal.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     pub tell_every_s: u64,
-    /// List the situations that faults met, and those that none met.
+    /// List the situations that faults met, and those that none met; also list the planner
+    /// rules, actions and waiting reasons that were reached.
     #[arg(long)]
     pub situations: bool,
     /// Print the scenarios of the seeds, and run none.
@@ -128,6 +132,35 @@ pub struct Ci {
     /// Folder for the summary, the reports, and what fails.
     #[arg(long, default_value = "report", value_name = "FOLDER")]
     pub out: PathBuf,
+    /// Do not shrink failing scenarios; use this when `scenarios merge` follows.
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Fail if the generated scenarios never reached a planner rule, an action or a waiting reason.
+    #[arg(long)]
+    pub require_coverage: bool,
+}
+
+/// `merge`.
+#[derive(Debug, Args)]
+pub struct Merge {
+    /// The output folders of the shards of `fuzz` or `ci`, or a folder that contains them.
+    #[arg(required = true, value_name = "DIR")]
+    pub folders: Vec<PathBuf>,
+    /// Folder for the reports. Its subfolder `found` gets one scenario and one page per cause.
+    #[arg(long, default_value = "merged", value_name = "FOLDER")]
+    pub out: PathBuf,
+    /// Fail if no shard reached a planner rule, an action or a waiting reason.
+    #[arg(long)]
+    pub require_coverage: bool,
+    /// Do not shrink failing scenarios.
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Wall-clock time for shrinking the shortest scenario of each cause.
+    #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
+    pub shrink_for: Span,
+    /// Print one JSON document instead of text.
+    #[arg(long)]
+    pub json: bool,
 }
 
 /// `shrink`.

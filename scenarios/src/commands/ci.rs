@@ -5,13 +5,18 @@
 //! Always holds: both parts run, also when the first one fails; all that they write is in one folder.
 //! Deliberately does not know: how either does its work.
 
-use std::{fs::OpenOptions, io::Write, path::Path};
+use std::{
+    fs::{self, OpenOptions},
+    io::{ErrorKind, Write},
+    path::Path,
+};
 
-use super::{CommandFailed, fuzz, run, save};
+use super::{CommandFailed, fuzz, run, save_report};
 use crate::{
     cli::{Ci, Cli, Command, Fuzz, Run},
+    fuzz::shard::{Suite, result_file},
     report::Verdict,
-    show::{campaign::NOTHING_TESTED, summary},
+    show::summary,
 };
 
 /// Where the usual forge shows a summary, if it runs this.
@@ -19,22 +24,15 @@ const FORGE: &str = "GITHUB_STEP_SUMMARY";
 
 pub(super) fn ci(options: &Ci) -> Result<Verdict, CommandFailed> {
     let (scenarios, stories) = parts(options)?;
+    remove_old_result(options)?;
     let reports = run::reports(&scenarios)?;
     let counted = reports.iter().map(crate::report::Report::counted);
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
     println!("\nnew stories, for {}:", options.lasting);
-    let campaign = fuzz::campaign(&stories)?;
-    let mut page = summary::page(&reports, &campaign.found, campaign.runs);
-    if campaign.runs == 0 {
-        page.extend([NOTHING_TESTED, "\n"]);
-    }
-    let path = options.out.join("summary.md");
-    save(&path, &page).map_err(|error| {
-        CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
-    })?;
-    if let Some(forge) = std::env::var_os(FORGE).filter(|path| !path.is_empty()) {
-        tell(Path::new(&forge), &page);
-    }
+    let role = fuzz::Role::Shard { folder: options.out.clone(), suite: Some(Suite::of(&reports)) };
+    let campaign = fuzz::campaign(&stories, role)?;
+    let page = summary::page(&reports, &campaign.found, campaign.runs) + &campaign.notes;
+    publish_summary(&options.out, &page)?;
     println!("everything is in {}: begin with summary.md", options.out.display());
     match campaign.stopped {
         Some(signal) if verdict.worse(campaign.verdict) == Verdict::Pass => {
@@ -42,6 +40,27 @@ pub(super) fn ci(options: &Ci) -> Result<Verdict, CommandFailed> {
         }
         _ => Ok(verdict.worse(campaign.verdict)),
     }
+}
+
+/// If this run ends before its campaign starts, `merge` must not take an earlier result for it.
+fn remove_old_result(options: &Ci) -> Result<(), CommandFailed> {
+    let path = result_file(&options.out, options.shard);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(CommandFailed::BadInput(format!(
+            "error: failed to remove {}: {error}",
+            path.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Writes `summary.md`, and appends it to the job summary when running on GitHub Actions.
+pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandFailed> {
+    save_report(&folder.join("summary.md"), page)?;
+    if let Some(forge) = std::env::var_os(FORGE).filter(|path| !path.is_empty()) {
+        tell(Path::new(&forge), page);
+    }
+    Ok(())
 }
 
 /// The two commands that it stands for.
@@ -71,12 +90,15 @@ fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
     ];
     fuzz.extend(more.into_iter().flat_map(|(option, value)| [option.to_owned(), value]));
     match (parsed(run)?, parsed(fuzz)?) {
-        (Command::Run(run), Command::Fuzz(fuzz)) => Ok((run, fuzz)),
+        (Command::Run(run), Command::Fuzz(fuzz)) => {
+            let Ci { no_shrink, require_coverage, .. } = *options;
+            Ok((run, Fuzz { no_shrink, require_coverage, ..fuzz }))
+        }
         _ => Err(CommandFailed::BadInput("error: `ci` stands for other commands".to_owned())),
     }
 }
 
-fn parsed(words: Vec<String>) -> Result<Command, CommandFailed> {
+pub(super) fn parsed(words: Vec<String>) -> Result<Command, CommandFailed> {
     use clap::Parser;
     let words = std::iter::once("scenarios".to_owned()).chain(words);
     let parsed = Cli::try_parse_from(words).map(|cli| cli.command);

@@ -74,6 +74,13 @@ fn save(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
+/// Like [`save`], with an error that names the file.
+fn save_report(path: &Path, text: &str) -> Result<(), CommandFailed> {
+    save(path, text).map_err(|error| {
+        CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
+    })
+}
+
 /// What a file that is simply written may be read by; the system takes its umask from it.
 fn readable() -> fs::Permissions {
     std::os::unix::fs::PermissionsExt::from_mode(0o666)
@@ -90,6 +97,7 @@ pub fn execute(cli: Cli) -> ExitCode {
         Command::CheckDeterminism(options) => determinism::check(&options),
         Command::Fuzz(options) => fuzz::fuzz(&options),
         Command::Ci(options) => ci::ci(&options),
+        Command::Merge(options) => fuzz::merge(&options),
         Command::Card(options) => card::card(&options),
         Command::Adapter(options) => adapter::try_out(&options),
         Command::Shrink(options) => shrink::run(&options),

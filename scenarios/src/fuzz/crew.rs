@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 
 use super::{
     Attempt, Symptom,
+    cause::Cause,
     worker::{Answer, GLANCE, NoAnswer, Task, Worker},
 };
 use crate::report::Verdict;
@@ -112,13 +113,9 @@ fn without_answer(task: &Task, why: &str) -> Answer {
         seed: task.seed,
         symptom: Symptom { verdict: Verdict::Crash.to_string(), what: why.to_owned() },
         reason: Some(why.to_owned()),
-        explanation: Vec::new(),
-        situations: Default::default(),
-        writes: 0,
-        world_ms: 0,
-        object_counts: Default::default(),
+        cause: Cause::of_message(Verdict::Crash, why),
         lost: true,
-        broken: None,
+        ..Attempt::default()
     };
-    Answer { attempt, page: None, is_remembered: task.is_remembered }
+    Answer { attempt, page: None, is_remembered: task.is_remembered, tag: task.tag, cpu_ms: 0 }
 }

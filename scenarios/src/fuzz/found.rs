@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::Attempt;
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A failure with its smallest scenario.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Found {
     pub attempt: Attempt,
     /// The file with the smallest scenario.
@@ -26,6 +26,10 @@ pub struct Found {
     pub tried: u32,
     /// The command that runs it.
     pub reproduce: String,
+    /// The number of instructions in the scenario.
+    pub lines: usize,
+    /// Whether an earlier campaign saved the file. Such a file is never changed.
+    pub is_saved: bool,
 }
 
 /// The file that a failing seed is written to.
@@ -51,6 +55,11 @@ pub fn faults(scenario: &Scenario) -> usize {
     told.filter(|it| matches!(it, Instruction::Do(Action::Strike(_)))).count()
 }
 
+/// The number of instructions in a scenario.
+pub(crate) fn lines(scenario: &Scenario) -> usize {
+    scenario.steps.iter().map(|step| step.instructions.len()).sum()
+}
+
 /// The scenario with what became of it on top, and with what it takes for that to happen again.
 #[must_use]
 pub fn written(
@@ -71,4 +80,21 @@ pub fn written(
         known: None,
     };
     Scenario { story, run_as, ..scenario.clone() }
+}
+
+#[cfg(test)]
+impl Found {
+    /// A safety failure whose reason and cause are `what`.
+    pub(crate) fn sample(seed: u64, what: &str) -> Self {
+        let verdict = crate::report::Verdict::Safety;
+        let attempt = Attempt {
+            seed,
+            symptom: super::Symptom { verdict: verdict.to_string(), what: what.to_owned() },
+            reason: Some(what.to_owned()),
+            cause: super::cause::Cause::of_message(verdict, what),
+            ..Attempt::default()
+        };
+        let (scenario, reproduce) = (format!("fuzz-{seed}.scenario"), "scenarios run x".to_owned());
+        Self { attempt, scenario, faults: 1, tried: 0, reproduce, lines: 5, is_saved: false }
+    }
 }

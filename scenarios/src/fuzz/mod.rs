@@ -7,15 +7,22 @@
 //!
 //! Reading order: this file, [`generate`], `theme`, [`story`], `aside`, [`fair`] (which schedules prove something), [`cut`],
 //! [`shrink`]; then [`soak`], and campaigns: [`crew`] (many processes, each a [`worker`]), [`situations`] (what is to be reached),
-//! [`tally`] and [`found`] (what came out), [`smaller`] (what came out, made small in time).
+//! [`tally`] and [`found`] (what came out), [`smaller`] (what came out, made small in time). [`coverage`] and [`landing`]
+//! measure a campaign, [`cause`] and [`group`] sort its failures, and [`shard`] is the input of `scenarios merge`.
 
 mod aside;
+pub mod cause;
+pub mod coverage;
+pub(crate) mod cpu;
 pub mod crew;
 pub mod cut;
 pub mod fair;
 pub mod found;
 pub mod generate;
+pub mod group;
+pub mod landing;
 pub mod lives;
+pub mod shard;
 pub mod shrink;
 pub mod situations;
 pub mod smaller;
@@ -36,6 +43,11 @@ use std::{
 use serde::{Deserialize, Serialize};
 use simulator::kubernetes::api::Lives;
 
+use self::{
+    cause::{Cause, Clues},
+    coverage::Coverage,
+    landing::{FaultLog, Landings},
+};
 use crate::{
     planted::Plant,
     report::{Verdict, explanation},
@@ -46,7 +58,7 @@ use crate::{
 };
 
 /// What came of one attempt.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
     /// The seed of the run.
     pub seed: u64,
@@ -68,10 +80,16 @@ pub struct Attempt {
     pub lost: bool,
     /// Where in the story a rule was broken first.
     pub broken: Option<cut::Position>,
+    /// The key by which campaigns group the run if it failed.
+    pub cause: Cause,
+    #[serde(default, skip_serializing_if = "Coverage::is_empty")]
+    pub coverage: Coverage,
+    /// How many of the scenario's faults landed.
+    pub landings: Landings,
 }
 
 /// By what two failures are held to be the same.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Symptom {
     pub verdict: String,
     /// The broken invariant, or what was missing, without numbers.
@@ -94,8 +112,7 @@ impl Attempt {
             writes,
             world_ms: u64::try_from(outcome.took.as_millis()).unwrap_or(u64::MAX),
             object_counts: outcome.object_counts.clone(),
-            lost: false,
-            broken: None,
+            ..Self::default()
         }
     }
 
@@ -107,9 +124,7 @@ impl Attempt {
 
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        let all = [Verdict::Pass, Verdict::Safety, Verdict::Liveness];
-        let found = all.into_iter().find(|it| it.to_string() == self.symptom.verdict);
-        found.unwrap_or(Verdict::Crash)
+        serde_json::from_value(self.symptom.verdict.as_str().into()).unwrap_or(Verdict::Crash)
     }
 }
 
@@ -136,7 +151,14 @@ pub fn attempt_heard(
     let request =
         Request { planted, ends_when_broken: true, ..Request::new(scenario.clone(), seed) };
     let (mut writes, mut steps) = (0, Vec::new());
+    let mut clues = Clues::for_cluster(&scenario.cluster.name);
+    let (mut coverage, mut faults) = (Coverage::default(), FaultLog::new(scenario));
     let mut tell = |event| {
+        clues.record(&event);
+        faults.record(&event);
+        if let Event::Looked(snapshot) = &event {
+            snapshot.plans.new.iter().for_each(|plan| coverage.count(plan));
+        }
         if let Event::Ended(step) = &event {
             writes += step.calls.as_ref().map_or(0, Calls::writes);
             steps.push(step.began);
@@ -150,7 +172,9 @@ pub fn attempt_heard(
         Err(panic) => Ran::crashed(panicked(&*panic), Duration::ZERO),
     };
     let broken = ran.outcome.violations.first().and_then(|it| cut::Position::of(it.at, &steps));
-    (Attempt { broken, ..Attempt::of(seed, &ran.outcome, writes) }, ran)
+    let (cause, landings) =
+        (Cause::of(&ran.outcome, &clues), faults.count(&ran.outcome.situations));
+    (Attempt { broken, cause, coverage, landings, ..Attempt::of(seed, &ran.outcome, writes) }, ran)
 }
 
 /// What is said of a run that panicked.

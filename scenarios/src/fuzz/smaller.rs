@@ -73,7 +73,7 @@ pub fn make_smaller(
         // One that hangs or takes its process with it fails in another way.
         let Ok(now) = hired.ask(&task, limits.run, is_over) else { return false };
         worker = Some(hired);
-        let fails = now.attempt.symptom == failed.symptom;
+        let fails = now.attempt.symptom == failed.symptom && now.attempt.cause == failed.cause;
         if fails {
             answer = Some(now);
             smallest = candidate.clone();

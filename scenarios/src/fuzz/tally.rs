@@ -9,17 +9,27 @@ use std::{
     time::Duration,
 };
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::Attempt;
+use super::{
+    Attempt,
+    coverage::{Coverage, add_counts},
+    landing::Landings,
+};
 
 /// The counts of a campaign.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Tally {
     /// Runs that ended, in whatever way.
     pub runs: u64,
     /// Runs that did not pass.
     pub failed: u64,
+    /// The failed runs whose cause is known.
+    pub known: u64,
+    /// The CPU time of the workers for all runs.
+    pub cpu_ms: u64,
+    pub coverage: Coverage,
+    pub landings: Landings,
     /// Time in the worlds of all runs together.
     pub world_ms: u64,
     /// How often which situation was met.
@@ -39,9 +49,26 @@ impl Tally {
         self.runs += 1;
         self.failed += u64::from(!attempt.passed());
         self.world_ms += attempt.world_ms;
-        for (situation, count) in &attempt.situations {
-            *self.situations.entry(situation.clone()).or_default() += count;
-        }
+        add_counts(&mut self.situations, &attempt.situations);
+        self.coverage.add(&attempt.coverage);
+        self.landings += attempt.landings;
+    }
+
+    /// Adds the counts of another shard.
+    pub(crate) fn add_shard(&mut self, shard: &Self) {
+        self.runs += shard.runs;
+        self.failed += shard.failed;
+        self.known += shard.known;
+        self.cpu_ms += shard.cpu_ms;
+        self.world_ms += shard.world_ms;
+        add_counts(&mut self.situations, &shard.situations);
+        self.coverage.add(&shard.coverage);
+        self.landings += shard.landings;
+    }
+
+    /// The failed runs whose cause is not known.
+    pub(crate) fn new_failures(&self) -> u64 {
+        self.failed.saturating_sub(self.known)
     }
 
     /// Situations that were met less than so many times.
@@ -63,10 +90,12 @@ impl Tally {
         self.world_ms as f64 / 86_400_000.0
     }
 
-    /// Runs per core and minute, when `jobs` processes have run for so long.
+    /// Runs per minute of CPU time. Until a worker has reported its CPU time, `jobs` processes are
+    /// assumed to have been busy for `wall`.
     #[must_use]
     pub fn rate(&self, wall: Duration, jobs: u32) -> f64 {
-        let minutes = wall.as_secs_f64() / 60.0 * f64::from(jobs);
+        let cpu = if self.cpu_ms == 0 { wall * jobs } else { Duration::from_millis(self.cpu_ms) };
+        let minutes = cpu.as_secs_f64() / 60.0;
         self.runs as f64 / minutes.max(f64::EPSILON)
     }
 
@@ -90,7 +119,7 @@ impl Tally {
             "{}{} runs, {} failed, {reached} of {} situations, {:.0} runs per core and minute, {} to go",
             self.runs,
             total.map_or(String::new(), |total| format!(" of {total}")),
-            self.failed,
+            self.new_failures(),
             self.to_reach(),
             self.rate(wall, jobs),
             minutes(left.unwrap_or_default().as_secs()),
@@ -114,16 +143,11 @@ mod tests {
     fn ran(verdict: &str, situations: &[(&str, u64)]) -> Attempt {
         let met = situations.iter().map(|(it, count)| ((*it).to_owned(), *count));
         Attempt {
-            broken: None,
             seed: 1,
             symptom: Symptom { verdict: verdict.to_owned(), what: String::new() },
-            reason: None,
-            explanation: Vec::new(),
             situations: met.collect(),
-            writes: 0,
             world_ms: 43_200_000,
-            object_counts: BTreeMap::new(),
-            lost: false,
+            ..Attempt::default()
         }
     }
 
@@ -137,6 +161,15 @@ mod tests {
         assert_eq!(tally.missing(2), Vec::<&str>::new());
         assert_eq!((tally.runs, tally.failed), (2, 1));
         assert!((tally.days() - 1.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn the_rate_is_in_cpu_time_summed_over_the_shards() {
+        let mut tally = Tally::default();
+        for cpu_ms in [20_000, 40_000] {
+            tally.add_shard(&Tally { runs: 15, cpu_ms, ..Tally::default() });
+        }
+        assert!((tally.rate(Duration::from_secs(3600), 8) - 30.0).abs() < 1e-9);
     }
 
     #[test]

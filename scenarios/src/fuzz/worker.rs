@@ -27,13 +27,16 @@ pub struct Task {
     pub scenario: Option<String>,
     /// Whether an earlier campaign has found it.
     pub is_remembered: bool,
+    /// Comes back in the answer, to tell apart tasks with the same seed.
+    #[serde(default)]
+    pub tag: usize,
 }
 
 impl Task {
     /// The scenario that the seed makes up.
     #[must_use]
     pub fn made_up(seed: u64) -> Self {
-        Self { seed, scenario: None, is_remembered: false }
+        Self { seed, scenario: None, is_remembered: false, tag: 0 }
     }
 }
 
@@ -45,6 +48,10 @@ pub struct Answer {
     pub page: Option<String>,
     /// As it was in the task.
     pub is_remembered: bool,
+    /// The tag of the task.
+    pub tag: usize,
+    /// The CPU time that the worker spent on the task; 0 if the worker hung or died.
+    pub cpu_ms: u64,
 }
 
 /// Why a run has no outcome of its own.

@@ -8,7 +8,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{Observation, observation::Condition};
 
-use crate::world::Calls;
+use crate::{
+    overheard::{Plans, take_plans},
+    world::Calls,
+};
 
 /// A look at a cluster in short.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,6 +29,10 @@ pub struct ClusterSnapshot {
     pub conditions: Vec<Condition>,
     /// What the operator wrote since the snapshot before, by call.
     pub writes: BTreeMap<String, u64>,
+    /// The operator's plans since the snapshot before; empty if it runs on another thread.
+    pub plans: Plans,
+    /// The operator's calls since the snapshot before that can cost data, such as `DELETE pods demo-1`.
+    pub destructive_calls: Vec<String>,
 }
 
 /// What a pod is for the cluster.
@@ -45,6 +52,7 @@ pub enum Role {
 
 impl ClusterSnapshot {
     /// The look in short; `made` is what the operator has called since the snapshot before.
+    /// Takes the plans that the operator has logged on this thread.
     #[must_use]
     pub fn of(look: &Observation, made: Option<&Calls>) -> Self {
         let resource = look.resource.as_ref();
@@ -61,14 +69,15 @@ impl ClusterSnapshot {
             ready: resource.map_or(0, |it| it.ready),
             conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
             writes: made.map(Calls::changes).unwrap_or_default(),
+            plans: take_plans(),
+            destructive_calls: look.destructive_calls.iter().map(|it| it.call.clone()).collect(),
         }
     }
 
-    /// Whether nothing is different but the time.
+    /// Whether nothing is different but the time and the plans.
     #[must_use]
     pub fn shows_the_same(&self, other: &Self) -> bool {
-        let at = self.at;
-        *self == Self { at, ..other.clone() }
+        *self == Self { at: self.at, plans: self.plans.clone(), ..other.clone() }
     }
 }
 

@@ -4,14 +4,22 @@
 //! Always holds: whatever failed is there with the line that runs it again; a situation that was to
 //! be reached and was not is named; the last line is the verdict.
 
+pub(super) mod findings;
+
 use std::{fmt::Write, time::Duration};
 
 use serde_json::{Value, json};
 
+use self::findings::Failure;
 use super::{junit, markup::escape, paint::Paint, short};
 use crate::{
     cli::Fuzz,
-    fuzz::{Attempt, found::Found, tally::Tally},
+    fuzz::{
+        found::Found,
+        group::{KnownCause, by_cause},
+        shard::Merged,
+        tally::Tally,
+    },
     report::Verdict,
     stop_signal::StopSignal,
 };
@@ -24,6 +32,9 @@ pub(crate) const NOTHING_TESTED: &str =
 pub struct Campaign<'a> {
     pub tally: &'a Tally,
     pub found: &'a [Found],
+    pub known: &'a [KnownCause],
+    /// Set for the report of `scenarios merge`.
+    pub merged: Option<&'a Merged>,
     /// Time that it took on the wall.
     pub wall: Duration,
     /// What was asked for.
@@ -59,13 +70,16 @@ pub fn name(options: &Fuzz) -> String {
 /// What was found first, the verdict last.
 #[must_use]
 pub fn text(campaign: &Campaign<'_>) -> String {
-    let Campaign { tally, found, options, .. } = campaign;
+    let Campaign { tally, options, .. } = campaign;
     let mut text = String::new();
     let missing = campaign.missing();
     if options.situations {
-        text.push_str("situations reached:\n");
-        for (situation, count) in &tally.situations {
-            line(&mut text, format_args!("  {count:>7}  {situation}"));
+        let planner = tally.coverage.sections().map(|section| (section.title, section.reached));
+        for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
+            line(&mut text, format_args!("{title} reached:"));
+            for (name, count) in reached {
+                line(&mut text, format_args!("  {count:>7}  {name}"));
+            }
         }
     }
     // Those that had to be reached are a failure.
@@ -74,9 +88,10 @@ pub fn text(campaign: &Campaign<'_>) -> String {
             line(&mut text, format_args!("  not reached: {situation}"));
         }
     }
-    found.iter().for_each(|found| text.push_str(&failure(found)));
-    if tally.runs == 0 && options.lasting.is_some() {
-        line(&mut text, format_args!("{NOTHING_TESTED}"));
+    text.extend(campaign.failures().iter().map(failure_text));
+    let known = campaign.known.iter().map(findings::known_cause);
+    for note in known.chain(findings::coverage(tally)).chain(campaign.problems()) {
+        line(&mut text, format_args!("{note}"));
     }
     let (reached, all) = (tally.to_reach() - missing.len(), tally.to_reach());
     let listed = if options.situations { "" } else { " (--situations lists them)" };
@@ -84,38 +99,31 @@ pub fn text(campaign: &Campaign<'_>) -> String {
     line(
         &mut text,
         format_args!(
-            "{:.1} simulated days, {} on the wall, {:.0} runs per core and minute",
+            "{:.1} simulated days, {} on the wall, {} of CPU time, {:.0} runs per core and minute",
             tally.days(),
             short(campaign.wall),
+            short(Duration::from_millis(tally.cpu_ms)),
             campaign.rate(),
         ),
     );
-    let stopped = campaign.stopped.map(|it| format!(", stopped by {it}")).unwrap_or_default();
     let paint = Paint::of_stdout();
     let verdict = match campaign.verdict {
         Verdict::Pass if campaign.stopped.is_some() => "STOPPED".to_owned(),
         Verdict::Pass => paint.green("PASS"),
         _ => paint.red("FAILED"),
     };
-    let (failed, runs) = (tally.failed, tally.runs);
-    line(&mut text, format_args!("{verdict}  {failed} of {runs} runs failed{stopped}"));
+    line(&mut text, format_args!("{verdict}  {}", campaign.headline()));
     text
 }
 
 /// A failure with the line that runs it.
 #[must_use]
 pub fn failure(found: &Found) -> String {
-    let Attempt { seed, symptom, reason, explanation, .. } = &found.attempt;
-    let smallest = match found.tried {
-        0 => String::new(),
-        tried => format!("  smallest of {tried} tried: {} faults\n", found.faults),
-    };
-    let reason = reason.as_deref().unwrap_or_default();
-    let explained: String = explanation.iter().map(|line| format!("  {line}\n")).collect();
-    format!(
-        "seed {seed}: {}: {reason}\n{explained}{smallest}  reproduce: {}\n",
-        symptom.verdict, found.reproduce
-    )
+    failure_text(&Failure::of_run(found))
+}
+
+fn failure_text(failure: &Failure) -> String {
+    format!("{}: {}\n", failure.name, failure.lines().join("\n  "))
 }
 
 fn line(text: &mut String, arguments: std::fmt::Arguments<'_>) {
@@ -125,7 +133,8 @@ fn line(text: &mut String, arguments: std::fmt::Arguments<'_>) {
 
 #[must_use]
 pub fn document(campaign: &Campaign<'_>) -> Value {
-    let Campaign { tally, found, wall, options, verdict, stopped } = campaign;
+    let Campaign { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
+    let [rules, actions, waiting_reasons] = tally.coverage.sections();
     json!({
         "verdict": verdict,
         "exit_code": verdict.exit_code(),
@@ -141,36 +150,60 @@ pub fn document(campaign: &Campaign<'_>) -> Value {
         "to_reach": tally.to_reach(),
         "not_reached": campaign.missing(),
         "failed": found,
+        "causes": by_cause(found),
+        "known": known,
+        "cpu_s": Duration::from_millis(tally.cpu_ms).as_secs_f64(),
+        "coverage": { "rules": rules, "actions": actions, "waiting_reasons": waiting_reasons },
+        "faults": {
+            "landed": tally.landings.landed,
+            "missed": tally.landings.missed,
+            "not_due": tally.landings.not_due,
+            "landed_share": tally.landings.share(),
+        },
+        "problems": campaign.problems(),
+        "merged": merged.map(|it| {
+            json!({ "joined": it.joined, "shards": it.shards, "scenarios": it.suite })
+        }),
     })
 }
 
-/// A JUnit report: one case for the campaign, and one for each seed that failed.
+/// A JUnit report: one case for the campaign, and one for each cause. Known causes are skipped cases.
 #[must_use]
 pub fn junit(campaign: &Campaign<'_>) -> String {
-    let Campaign { found, wall, options, .. } = campaign;
+    let Campaign { known, wall, options, .. } = campaign;
     let mut cases = String::new();
-    let missing = campaign.missing();
-    let unreached = (options.until_reached.is_some() && !missing.is_empty())
-        .then(|| format!("not reached:\n{}", missing.join("\n")));
-    let is_too_short = campaign.tally.runs == 0 && campaign.verdict != Verdict::Pass;
-    let unreached = unreached.or_else(|| is_too_short.then(|| NOTHING_TESTED.to_owned()));
-    let took = wall.as_secs_f64();
-    junit::case(&mut cases, "fuzz", "the campaign", took, unreached.as_deref());
-    for found in *found {
-        let attempt = &found.attempt;
-        let reason = attempt.reason.as_deref().unwrap_or_default();
-        let mut lines = vec![format!("{}: {reason}", attempt.symptom.verdict)];
-        lines.extend(attempt.explanation.iter().cloned());
-        lines.push(format!("reproduce: {}", found.reproduce));
-        let why = lines.join("\n");
-        let seed = format!("seed {}", found.attempt.seed);
-        junit::case(&mut cases, "fuzz", &seed, 0.0, Some(&why));
+    let mut problems = campaign.problems();
+    // While the campaign runs, it may still reach what it lacks.
+    problems.retain(|_| campaign.verdict != Verdict::Pass);
+    if !problems.is_empty() {
+        problems.extend(findings::coverage(campaign.tally));
     }
-    let failures = found.len() + usize::from(unreached.is_some());
+    let missing = campaign.missing();
+    if options.until_reached.is_some() && !missing.is_empty() {
+        problems.push(format!("not reached:\n{}", missing.join("\n")));
+    }
+    let problems = (!problems.is_empty()).then(|| problems.join("\n"));
+    let took = wall.as_secs_f64();
+    junit::case(&mut cases, "fuzz", "the campaign", took, problems.as_deref());
+    let failures = campaign.failures();
+    for failure in &failures {
+        junit::case(&mut cases, "fuzz", &failure.name, 0.0, Some(&failure.lines().join("\n")));
+    }
+    for known in *known {
+        let (name, message) = (escape(&known.file), escape(&findings::known_cause(known)));
+        line(
+            &mut cases,
+            format_args!(
+                "    <testcase classname=\"fuzz\" name=\"{name}\" time=\"0.000\">\n      \
+                 <skipped message=\"{message}\"/>\n    </testcase>"
+            ),
+        );
+    }
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"{}\" \
-         tests=\"{}\" failures=\"{failures}\" time=\"{took:.3}\">\n{cases}  </testsuite>\n</testsuites>\n",
+         tests=\"{}\" failures=\"{}\" time=\"{took:.3}\">\n{cases}  </testsuite>\n</testsuites>\n",
         escape(&name(options)),
-        found.len() + 1,
+        failures.len() + known.len() + 1,
+        failures.len() + usize::from(problems.is_some()),
     )
 }

@@ -5,7 +5,11 @@
 
 use std::fmt::Write;
 
-use super::{markup::escape, took};
+use super::{
+    campaign::{Campaign, findings},
+    markup::escape,
+    took,
+};
 use crate::report::{Report, Verdict};
 
 /// The page for these runs, each with the address of its own page, if it has one.
@@ -13,14 +17,7 @@ use crate::report::{Report, Verdict};
 pub fn page(runs: &[(&Report, Option<&str>)]) -> String {
     let has_failed = |(report, _): &&(&Report, Option<&str>)| report.verdict != Verdict::Pass;
     let failed = runs.iter().filter(has_failed).count();
-    let (class, all) = if failed == 0 { ("pass", "PASS") } else { ("fail", "FAILED") };
-    let count = runs.len();
-    let mut html = format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{failed} of {count} runs \
-         failed</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>{failed} of {count} runs \
-         failed <span class=\"{class}\">{all}</span></h1>\n<table>\n"
-    );
+    let mut html = head(&format!("{failed} of {} runs failed", runs.len()), failed == 0);
     let passed = runs.iter().filter(|run| !has_failed(run));
     for (report, page) in runs.iter().filter(has_failed).chain(passed) {
         row(&mut html, report, *page);
@@ -29,13 +26,54 @@ pub fn page(runs: &[(&Report, Option<&str>)]) -> String {
     html
 }
 
+/// The page of a merged campaign. `link` gives the address of a seed's page, if it has one.
+pub(crate) fn campaign_page(
+    campaign: &Campaign<'_>,
+    link: impl Fn(u64) -> Option<String>,
+) -> String {
+    let mut html = head(&campaign.headline(), campaign.verdict == Verdict::Pass);
+    for failure in campaign.failures() {
+        let name = linked(&failure.name, failure.seed.and_then(&link).as_deref());
+        let lines = std::iter::once(&failure.reason).chain(&failure.details);
+        let lines: Vec<String> = lines.map(|line| escape(line)).collect();
+        // Writing to a String cannot fail.
+        let _ = writeln!(
+            html,
+            "<tr class=\"failed\"><td>{}</td><td>{name}<br>{}<br><code>{}</code></td><td></td></tr>",
+            escape(&failure.verdict),
+            lines.join("<br>"),
+            escape(&failure.reproduce),
+        );
+    }
+    html.push_str("</table>\n<ul>\n");
+    let known = campaign.known.iter().map(findings::known_cause);
+    let notes =
+        campaign.problems().into_iter().chain(known).chain(findings::coverage(campaign.tally));
+    html.extend(notes.map(|note| format!("<li>{}</li>\n", escape(&note))));
+    html + "</ul>\n</body>\n</html>\n"
+}
+
+/// The start of a page, up to the first row of its table.
+fn head(title: &str, passed: bool) -> String {
+    let (class, verdict) = if passed { ("pass", "PASS") } else { ("fail", "FAILED") };
+    format!(
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
+         <style>{STYLE}</style>\n</head>\n<body>\n\
+         <h1>{title} <span class=\"{class}\">{verdict}</span></h1>\n<table>\n"
+    )
+}
+
+fn linked(name: &str, page: Option<&str>) -> String {
+    match page {
+        Some(page) => format!("<a href=\"{}\">{}</a>", escape(page), escape(name)),
+        None => escape(name),
+    }
+}
+
 fn row(html: &mut String, report: &Report, page: Option<&str>) {
     let subject = &report.subject;
-    let name = format!("{}, seed {}", subject.scenario, subject.seed);
-    let name = match page {
-        Some(page) => format!("<a href=\"{}\">{}</a>", escape(page), escape(&name)),
-        None => escape(&name),
-    };
+    let name = linked(&format!("{}, seed {}", subject.scenario, subject.seed), page);
     let why = report.reason.as_ref().map_or(String::new(), |reason| {
         format!("<br>{}<br><code>{}</code>", escape(reason), escape(&subject.reproduce))
     });

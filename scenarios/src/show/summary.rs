@@ -5,53 +5,57 @@
 
 use std::fmt::Write;
 
+use super::campaign::{
+    Campaign,
+    findings::{self, Failure},
+};
 use crate::{
-    fuzz::found::Found,
+    fuzz::{found::Found, shard::Suite},
     report::{Report, Verdict},
 };
 
 #[must_use]
 pub fn page(reports: &[Report], found: &[Found], stories: u64) -> String {
-    let failed = reports.iter().filter(|report| report.counted() != Verdict::Pass);
-    let known = reports.iter().filter(|report| report.known.is_some()).count();
-    let (count, of, new) = (failed.clone().count(), reports.len(), found.len());
+    let suite = Suite::of(reports);
+    let (count, of, new) = (suite.failed.len(), suite.runs, found.len());
     let mut page =
         format!("### {count} of {of} scenarios and {new} of {stories} stories failed\n\n");
-    for report in failed {
-        let subject = &report.subject;
-        let name = format!("{}, seed {}", subject.scenario, subject.seed);
-        let reason = report.reason.as_deref().unwrap_or_default();
-        let said = report.explanation();
-        entry(&mut page, &name, report.verdict, reason, &said, &subject.reproduce);
-    }
-    for found in found {
-        let name = format!("seed {}", found.attempt.seed);
-        let reason = found.attempt.reason.as_deref().unwrap_or_default();
-        let attempt = &found.attempt;
-        let said = &attempt.explanation;
-        entry(&mut page, &name, attempt.verdict(), reason, said, &found.reproduce);
-    }
-    if known > 0 {
-        // Writing to a String cannot fail.
-        let _ = writeln!(page, "{known} more fail as is known.\n");
-    }
-    page
+    page.extend(findings::failures(&suite.failed, found).iter().map(entry));
+    page + &known_scenarios(&suite)
 }
 
-fn entry(
-    page: &mut String,
-    name: &str,
-    verdict: Verdict,
-    reason: &str,
-    said: &[String],
-    reproduce: &str,
-) {
-    // Writing to a String cannot fail.
-    let _ = writeln!(page, "**{name}**: {verdict}: {}\n", plain(reason));
-    for said in said {
-        let _ = writeln!(page, "> {}\n", plain(said));
+/// The summary of a merged campaign.
+pub(crate) fn campaign_page(campaign: &Campaign<'_>) -> String {
+    let verdict = if campaign.verdict == Verdict::Pass { "PASS" } else { "FAILED" };
+    let mut page = format!("### {verdict}: {}\n\n", campaign.headline());
+    page.extend(campaign.failures().iter().map(entry));
+    page.extend(campaign.merged.map(|merged| known_scenarios(&merged.suite)));
+    page + &notes(campaign)
+}
+
+/// The problems, known causes and coverage of a campaign, which follow its failures.
+pub(crate) fn notes(campaign: &Campaign<'_>) -> String {
+    let problems = campaign.problems().into_iter().map(|it| format!("**{}**\n\n", plain(&it)));
+    let known = campaign.known.iter().map(findings::known_cause);
+    let items = known.chain(findings::coverage(campaign.tally));
+    problems.chain(items.map(|item| format!("- {}\n", plain(&item)))).collect()
+}
+
+fn known_scenarios(suite: &Suite) -> String {
+    match suite.known {
+        0 => String::new(),
+        known => format!("{known} more fail as is known.\n\n"),
     }
-    let _ = writeln!(page, "```\n{reproduce}\n```\n");
+}
+
+fn entry(failure: &Failure) -> String {
+    let Failure { name, verdict, reason, details, reproduce, .. } = failure;
+    let mut entry = format!("**{name}**: {verdict}: {}\n\n", plain(reason));
+    for detail in details {
+        // Writing to a String cannot fail.
+        let _ = writeln!(entry, "> {}\n", plain(detail));
+    }
+    entry + &format!("```\n{reproduce}\n```\n\n")
 }
 
 /// On one line, and no tag of HTML.
@@ -61,35 +65,15 @@ fn plain(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
-    use crate::fuzz::{Attempt, Symptom};
 
     #[test]
-    fn a_story_that_fails_has_its_reason_and_its_line() {
-        let symptom = Symptom { verdict: "safety".to_owned(), what: String::new() };
-        let attempt = Attempt {
-            broken: None,
-            seed: 7,
-            symptom,
-            reason: Some("a <b>\nc".to_owned()),
-            explanation: vec!["rule: d".to_owned()],
-            situations: BTreeMap::new(),
-            writes: 0,
-            world_ms: 0,
-            object_counts: BTreeMap::new(),
-            lost: false,
-        };
-        let found = Found {
-            attempt,
-            scenario: String::new(),
-            faults: 1,
-            tried: 0,
-            reproduce: "scenarios run x".to_owned(),
-        };
-        let expected = "### 0 of 0 scenarios and 1 of 9 stories failed\n\n**seed 7**: safety: a \
-                        &lt;b> c\n\n> rule: d\n\n```\nscenarios run x\n```\n\n";
-        assert_eq!(page(&[], &[found], 9), expected);
+    fn a_cause_has_one_entry_with_its_reason_its_seeds_and_its_command() {
+        let mut found = [7, 8].map(|seed| Found::sample(seed, "a <b>\nc"));
+        found[0].attempt.explanation = vec!["rule: d".to_owned()];
+        let expected = "### 0 of 0 scenarios and 2 of 9 stories failed\n\n**seed 7**: safety: a \
+                        &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n\
+                        ```\nscenarios run x\n```\n\n";
+        assert_eq!(page(&[], &found, 9), expected);
     }
 }

@@ -4,63 +4,74 @@
 //! Always holds: a failure is on disk before it is told: its scenario, its page and the JUnit report.
 //! Deliberately does not know: which seeds there are, and how a report looks.
 
-use std::{fs, time::Duration};
+use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
 use simulator::determinism::wall_time;
 
-use super::{
-    remembered::{Now, Remembered},
-    worker::arguments_of,
-};
+use super::{generator::Generator, remembered::Remembered, worker::arguments_of};
 use crate::{
     cli::Fuzz,
-    commands::{CommandFailed, save},
-    faults::Fault,
+    commands::{CommandFailed, save_report},
     fuzz::{
+        Attempt,
+        coverage::Coverage,
         crew::Crew,
-        found::{self, Found, faults, written},
-        generate, situations,
+        found::{self, Found, faults, lines, written},
+        group::KnownCause,
+        shard::{Merged, ShardState, Suite},
+        situations,
         tally::Tally,
         worker::{Answer, Task},
     },
-    report::Verdict,
-    scenario::Scenario,
+    scenario::{Scenario, parse},
     show::{campaign as show, progress::Progress},
-    stop_signal::{self, StopSignal},
+    stop_signal,
 };
 
 pub(super) struct Campaign<'a> {
     pub(super) options: &'a Fuzz,
-    pub(super) kinds: &'a [Fault],
-    tally: Tally,
+    pub(super) role: Role,
+    generator: Generator,
+    pub(super) tally: Tally,
+    /// The failures whose cause is not known.
     pub(super) found: Vec<Found>,
+    /// The scenario text of each of these failures, by seed.
+    pub(super) texts: BTreeMap<u64, String>,
+    pub(super) known: Vec<KnownCause>,
     pub(super) remembered: Remembered,
-    began: Duration,
+    pub(super) state: ShardState,
+    pub(super) began: Duration,
     /// Time on the wall for all seeds, once they are over.
-    took: Option<Duration>,
+    pub(super) took: Option<Duration>,
     pub(super) progress: Progress,
     /// When a line of progress was written last.
     told: Duration,
 }
 
-/// What has come of it.
-pub(in crate::commands) struct Over {
-    pub(in crate::commands) verdict: Verdict,
-    pub(in crate::commands) stopped: Option<StopSignal>,
-    pub(in crate::commands) runs: u64,
-    pub(in crate::commands) found: Vec<Found>,
+/// Whether a campaign runs seeds itself or joins the results of shards.
+pub(in crate::commands) enum Role {
+    /// Runs seeds, and writes its result to `folder` together with the `suite` of `ci`.
+    Shard {
+        folder: PathBuf,
+        suite: Option<Suite>,
+    },
+    Merge(Merged),
 }
 
 impl<'a> Campaign<'a> {
     /// Refuses places that nothing can be written to, before anything runs.
-    pub(super) fn begin(options: &'a Fuzz, kinds: &'a [Fault]) -> Result<Self, CommandFailed> {
-        let began = wall_time();
+    pub(super) fn begin(options: &'a Fuzz, role: Role) -> Result<Self, CommandFailed> {
+        let (began, generator) = (wall_time(), Generator::new(options)?);
         let campaign = Self {
             options,
-            kinds,
-            tally: Tally::of(situations::to_reach(kinds)),
+            role,
+            tally: Tally::of(situations::to_reach(&generator.kinds)),
+            generator,
             found: Vec::new(),
+            texts: BTreeMap::new(),
+            known: Vec::new(),
             remembered: Remembered::in_folder(&options.out),
+            state: ShardState::Running,
             began,
             took: None,
             progress: Progress::on_stderr(),
@@ -71,8 +82,13 @@ impl<'a> Campaign<'a> {
             CommandFailed::BadInput(format!("error: failed to make the folder {folder}: {error}"))
         })?;
         campaign.report().map_err(CommandFailed::into_bad_input)?;
-        eprintln!("{}", show::name(options));
+        campaign.save_result().map_err(CommandFailed::into_bad_input)?;
         Ok(campaign)
+    }
+
+    pub(super) fn crew(&self) -> Crew {
+        let (jobs, limit) = (self.options.jobs, Duration::from_secs(self.options.limit_s));
+        Crew { jobs, arguments: arguments_of(self.options), limit }
     }
 
     /// What earlier campaigns have found: it is tried first.
@@ -81,17 +97,35 @@ impl<'a> Campaign<'a> {
         self.remembered.tasks().into_iter().skip(index).step_by(of).collect()
     }
 
-    /// Runs everything, or until it is enough.
+    /// Counts the answers in `first`, then runs the tasks until they or the time are used up.
     pub(super) fn run(
         &mut self,
+        first: Vec<Answer>,
         tasks: impl Iterator<Item = Task> + Send,
     ) -> Result<(), CommandFailed> {
-        let options = self.options;
-        let crew = Crew {
-            jobs: options.jobs,
-            arguments: arguments_of(options),
-            limit: Duration::from_secs(options.limit_s),
+        self.began = wall_time();
+        let mut goes_on = true;
+        for answer in first {
+            goes_on &= self.hear(answer)?;
+        }
+        let ran = if goes_on { self.run_tasks(tasks) } else { Ok(()) };
+        self.took = Some(wall_time() - self.began);
+        self.progress.clear();
+        ran?;
+        self.state = if stop_signal::received().is_some() {
+            ShardState::StoppedBySignal
+        } else if !self.options.keep_going && !self.found.is_empty() {
+            ShardState::StoppedAtFirstFailure
+        } else if self.options.lasting.is_some() && self.tally.runs == 0 {
+            ShardState::NothingTested
+        } else {
+            ShardState::Finished
         };
+        self.save_result()
+    }
+
+    fn run_tasks(&mut self, tasks: impl Iterator<Item = Task> + Send) -> Result<(), CommandFailed> {
+        let (options, crew) = (self.options, self.crew());
         let until = options.lasting.map(|span| self.began + span.duration());
         let is_over = || {
             let is_late = until.is_some_and(|until| wall_time() >= until);
@@ -108,18 +142,23 @@ impl<'a> Campaign<'a> {
                 false
             }
         });
-        self.took = Some(wall_time() - self.began);
-        self.progress.clear();
         ran.map_err(no_process)?;
         heard
     }
 
     /// Whether to go on after this outcome.
     fn hear(&mut self, answer: Answer) -> Result<bool, CommandFailed> {
-        let Some(answer) = self.news(answer) else { return Ok(true) };
-        self.tally.add(&answer.attempt);
         let passed = answer.attempt.passed();
-        if !passed {
+        if passed && answer.is_remembered {
+            let file = found::file(&self.options.out, answer.attempt.seed);
+            self.progress.clear();
+            eprintln!("{}: found by an earlier campaign, and passes now", file.display());
+            return Ok(true);
+        }
+        self.tally.add(&answer.attempt);
+        self.tally.cpu_ms += answer.cpu_ms;
+        let is_new_failure = !passed && !self.count_if_known(&answer.attempt);
+        if is_new_failure {
             self.keep(answer)?;
         }
         let wanted = self.options.wanted().map(|it| it.div_ceil(self.options.shard.of));
@@ -132,24 +171,7 @@ impl<'a> Campaign<'a> {
         self.tell(&line);
         let reached = |times| self.tally.missing(times).is_empty();
         let enough = self.options.until_reached.is_some_and(reached);
-        Ok((passed || self.options.keep_going) && !enough)
-    }
-
-    /// What is told of something that was found before, unless it is a failure again.
-    fn news(&mut self, answer: Answer) -> Option<Answer> {
-        if !answer.is_remembered {
-            return Some(answer);
-        }
-        let file = found::file(&self.options.out, answer.attempt.seed);
-        let file = file.display();
-        let news = match self.remembered.now(answer.attempt) {
-            Now::Fails(attempt) => return Some(Answer { attempt, ..answer }),
-            Now::Passes => format!("{file}: found by an earlier campaign, and passes now"),
-            Now::FailsAsKnown(known) => format!("{file}: fails as is known: {known}"),
-        };
-        self.progress.clear();
-        eprintln!("{news}");
-        None
+        Ok((!is_new_failure || self.options.keep_going) && !enough)
     }
 
     fn keep(&mut self, answer: Answer) -> Result<(), CommandFailed> {
@@ -157,50 +179,73 @@ impl<'a> Campaign<'a> {
         if self.found.iter().any(|found| found.attempt.seed == seed) {
             return Ok(()); // The file has a smaller one.
         }
-        let remembered = self.remembered.scenario(seed).filter(|_| answer.is_remembered).cloned();
-        let file = found::file(&self.options.out, seed);
-        let scenario = match remembered {
+        let saved = self.remembered.scenario(seed).filter(|_| answer.is_remembered).cloned();
+        let (file, is_saved) = (found::file(&self.options.out, seed), saved.is_some());
+        let scenario = match saved {
             // As it is, with what people have written into it.
-            Some(remembered) => remembered,
+            Some(saved) => {
+                self.texts.insert(seed, saved.to_string());
+                saved
+            }
             None => {
-                let made_up = generate::scenario(seed, self.kinds);
+                let made_up = self.generator.scenario(seed);
                 let text = written(&made_up, &answer.attempt, self.options.planted, false);
-                self.write(&text, &answer)?;
+                self.write(seed, text.to_string(), answer.page.as_deref())?;
                 made_up
             }
         };
-        self.found.push(Found {
+        let found = Found {
             scenario: file.to_string_lossy().into_owned(),
             faults: faults(&scenario),
             tried: 0,
             reproduce: found::reproduce(&file, seed, self.options.planted),
-            attempt: answer.attempt,
-        });
+            // The tally has the coverage.
+            attempt: Attempt { coverage: Coverage::default(), ..answer.attempt },
+            lines: lines(&scenario),
+            is_saved,
+        };
+        self.announce(found)
+    }
+
+    /// Adds a failure to the reports, and prints it in full if it is the first with its cause.
+    fn announce(&mut self, found: Found) -> Result<(), CommandFailed> {
+        let Attempt { seed, cause, .. } = &found.attempt;
+        let first = self.found.iter().find(|other| other.attempt.cause == *cause);
+        let is_new_cause = first.is_none();
+        let message = match first {
+            Some(first) => format!("seed {seed}: same cause as seed {}\n", first.attempt.seed),
+            None => show::failure(&found),
+        };
+        self.found.push(found);
         self.report()?;
+        if is_new_cause {
+            self.save_result()?;
+        }
         self.progress.clear();
-        eprint!("{}", self.found.last().map(show::failure).unwrap_or_default());
+        eprint!("{message}");
         Ok(())
     }
 
     /// Writes the scenario, and the page if there is one.
-    pub(super) fn write(&self, scenario: &Scenario, answer: &Answer) -> Result<(), CommandFailed> {
-        let file = found::file(&self.options.out, answer.attempt.seed);
-        let page = answer.page.iter().map(|page| (file.with_extension("html"), page.clone()));
-        for (path, text) in [(file.clone(), scenario.to_string())].into_iter().chain(page) {
-            save(&path, &text).map_err(|error| {
-                let path = path.display();
-                CommandFailed::Cannot(format!("error: failed to write {path}: {error}"))
-            })?;
-        }
-        Ok(())
+    pub(super) fn write(
+        &mut self,
+        seed: u64,
+        scenario: String,
+        page: Option<&str>,
+    ) -> Result<(), CommandFailed> {
+        let file = found::file(&self.options.out, seed);
+        save_report(&file, &scenario)?;
+        self.texts.insert(seed, scenario);
+        page.map_or(Ok(()), |page| save_report(&file.with_extension("html"), page))
     }
 
-    /// Writes what there is to report by now.
-    pub(super) fn report(&self) -> Result<(), CommandFailed> {
-        let Some(path) = &self.options.junit else { return Ok(()) };
-        save(path, &show::junit(&self.shown())).map_err(|error| {
-            let path = path.display();
-            CommandFailed::Cannot(format!("error: failed to write --junit {path}: {error}"))
+    /// The scenario of a failed seed, as it is saved.
+    pub(super) fn scenario_of(&self, seed: u64) -> Result<Scenario, CommandFailed> {
+        self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
+            CommandFailed::Cannot(format!(
+                "error: failed to read the saved scenario of seed {seed}: run `scenarios fuzz --seed \
+                 {seed} --seeds 1` to save it again"
+            ))
         })
     }
 
@@ -211,40 +256,6 @@ impl<'a> Campaign<'a> {
         if !self.progress.is_seen() && (now - self.told).as_secs() >= self.options.tell_every_s {
             self.told = now;
             eprintln!("{line}");
-        }
-    }
-
-    /// The last reports, and the verdict.
-    pub(super) fn conclude(self) -> Result<Over, CommandFailed> {
-        self.report()?;
-        let shown = self.shown();
-        if self.options.json {
-            println!("{:#}", show::document(&shown));
-        } else {
-            print!("{}", show::text(&shown));
-        }
-        let (verdict, stopped) = (shown.verdict, shown.stopped);
-        Ok(Over { verdict, stopped, runs: self.tally.runs, found: self.found })
-    }
-
-    fn shown(&self) -> show::Campaign<'_> {
-        let verdicts = self.found.iter().map(|found| found.attempt.verdict());
-        let mut verdict = verdicts.fold(Verdict::Pass, Verdict::worse);
-        let is_missing = |times| !self.tally.missing(times).is_empty();
-        if self.took.is_some() && self.options.until_reached.is_some_and(is_missing) {
-            verdict = verdict.worse(Verdict::Liveness);
-        }
-        let is_too_short = self.options.lasting.is_some() && self.tally.runs == 0;
-        if self.took.is_some() && is_too_short && stop_signal::received().is_none() {
-            verdict = verdict.worse(Verdict::Liveness);
-        }
-        show::Campaign {
-            tally: &self.tally,
-            found: &self.found,
-            wall: self.took.unwrap_or_else(|| wall_time() - self.began),
-            options: self.options,
-            verdict,
-            stopped: stop_signal::received(),
         }
     }
 }

@@ -5,52 +5,51 @@
 //! Deliberately does not know: what a run does, and how a campaign is shown.
 //!
 //! Reading order: this file, `campaign` (what becomes of outcomes), `remembered` (what was found
-//! before), `smaller` (what is found now), `worker` (the processes that run them).
+//! before), `smaller` (what is found now), `worker` (the processes that run them), `known` (causes that do not fail a
+//! campaign), `reports`, and `merge` with `shards` (`scenarios merge`).
 
 mod campaign;
+mod generator;
+mod known;
+mod merge;
 mod remembered;
+mod reports;
+mod shards;
 mod smaller;
 mod worker;
 
-use self::campaign::{Campaign, Over};
+use self::{campaign::Campaign, generator::Generator, reports::Over};
 use super::CommandFailed;
-use crate::{
-    cli::Fuzz,
-    faults::Fault,
-    fuzz::{generate, worker::Task},
-    report::Verdict,
-    stop_signal,
-};
+use crate::{cli::Fuzz, faults::Fault, fuzz::worker::Task, report::Verdict, stop_signal};
 
+pub(super) use campaign::Role;
+pub(super) use merge::merge;
 pub(super) use remembered::left_out;
 pub(super) use worker::arguments;
 
 pub(super) fn fuzz(options: &Fuzz) -> Result<Verdict, CommandFailed> {
-    let kinds = kinds(&options.only, &options.without)?;
+    let generator = Generator::new(options)?;
     if options.worker {
-        return Ok(worker::work(options, &kinds));
+        return Ok(worker::work(options, &generator));
     }
     if options.print {
         for seed in seeds(options) {
-            print!("{}", generate::scenario(seed, &kinds));
+            print!("{}", generator.scenario(seed));
         }
         return Ok(Verdict::Pass);
     }
-    let over = campaign(options)?;
-    match over.stopped {
-        Some(signal) if over.verdict == Verdict::Pass => Err(CommandFailed::StoppedBy(signal)),
-        _ => Ok(over.verdict),
-    }
+    campaign(options, Role::Shard { folder: options.out.clone(), suite: None })?.exit()
 }
 
 /// A whole campaign, with its reports.
-pub(super) fn campaign(options: &Fuzz) -> Result<Over, CommandFailed> {
-    let kinds = kinds(&options.only, &options.without)?;
+pub(super) fn campaign(options: &Fuzz, role: Role) -> Result<Over, CommandFailed> {
     // Without it a signal ends the campaign at once, and what was found by then is on disk.
     let _ = stop_signal::listen();
-    let mut campaign = Campaign::begin(options, &kinds)?;
+    let mut campaign = Campaign::begin(options, role)?;
+    eprintln!("{}", crate::show::campaign::name(options));
+    let fixed = campaign.learn_known_causes()?;
     let remembered = campaign.remembered();
-    campaign.run(remembered.into_iter().chain(seeds(options).map(Task::made_up)))?;
+    campaign.run(fixed, remembered.into_iter().chain(seeds(options).map(Task::made_up)))?;
     campaign.make_smaller()?;
     campaign.conclude()
 }

@@ -1,7 +1,8 @@
 //! What earlier campaigns have found, which is tried first.
 //!
-//! Owns: reading the files that lie in the folder of a campaign, and what it means that one passes.
-//! Always holds: only files that a campaign has named are run here; none is changed or deleted.
+//! Owns: reading the files that lie in the folder of a campaign.
+//! Always holds: only files that a campaign has named, or that are known to fail, are run here; none is changed or
+//! deleted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,21 +11,27 @@ use std::{
 };
 
 use crate::{
-    fuzz::{Attempt, Symptom, found, worker::Task},
-    report::Verdict,
-    scenario::{Scenario, parse, run_as::fixed},
+    fuzz::{found, worker::Task},
+    scenario::{Scenario, parse},
     text,
 };
 
-/// The failures of earlier campaigns, by seed.
-pub(super) struct Remembered(BTreeMap<u64, Scenario>);
+/// The failures of earlier campaigns.
+#[derive(Default)]
+pub(super) struct Remembered {
+    /// The files that a campaign has named.
+    by_seed: BTreeMap<u64, Scenario>,
+    /// The files of any name that are marked `known to fail`, sorted by path.
+    pub(super) known: Vec<KnownFile>,
+}
 
-/// What has become of one.
-pub(super) enum Now {
-    Passes,
-    /// It fails, and its file says where that is written down.
-    FailsAsKnown(String),
-    Fails(Attempt),
+/// A saved scenario that is marked `known to fail`.
+pub(super) struct KnownFile {
+    pub(super) path: PathBuf,
+    pub(super) note: String,
+    pub(super) task: Task,
+    /// Whether the file no longer has the name that a campaign gave it.
+    pub(super) is_renamed: bool,
 }
 
 /// The scenarios in the folder that no campaign runs: somebody has renamed them, or they cannot be read.
@@ -49,50 +56,46 @@ fn read(path: &Path) -> Option<Scenario> {
 impl Remembered {
     /// Reads them; a file that says nothing any more that can be read is left out with a word.
     pub(super) fn in_folder(folder: &Path) -> Self {
-        let read = scenarios_in(folder).filter_map(|path| {
-            let (seed, scenario) = (seed_of(&path)?, read(&path));
-            if scenario.is_none() {
-                eprintln!("left out, since it cannot be read: {}", path.display());
+        let mut remembered = Self::default();
+        for path in scenarios_in(folder).collect::<BTreeSet<_>>() {
+            let named_seed = seed_of(&path);
+            let Some(scenario) = read(&path) else {
+                if named_seed.is_some() {
+                    eprintln!("left out, since it cannot be read: {}", path.display());
+                }
+                continue;
+            };
+            if let Some(note) = scenario.run_as.known.clone() {
+                let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
+                let task = Task { tag: remembered.known.len(), ..task(seed, &scenario) };
+                let is_renamed = named_seed.is_none();
+                remembered.known.push(KnownFile { path, note, task, is_renamed });
             }
-            Some((seed, scenario?))
-        });
-        Self(read.collect())
+            remembered.by_seed.extend(named_seed.map(|seed| (seed, scenario)));
+        }
+        remembered
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.by_seed.len()
     }
 
     pub(super) fn seeds(&self) -> BTreeSet<u64> {
-        self.0.keys().copied().collect()
+        self.by_seed.keys().copied().collect()
     }
 
+    /// The tasks for the files that are not known to fail.
     pub(super) fn tasks(&self) -> Vec<Task> {
-        let task = |(seed, scenario): (&u64, &Scenario)| Task {
-            seed: *seed,
-            scenario: Some(scenario.to_string()),
-            is_remembered: true,
-        };
-        self.0.iter().map(task).collect()
+        let unmarked = self.by_seed.iter().filter(|(_, scenario)| scenario.run_as.known.is_none());
+        unmarked.map(|(seed, scenario)| task(*seed, scenario)).collect()
     }
 
     /// The scenario of a seed.
     pub(super) fn scenario(&self, seed: u64) -> Option<&Scenario> {
-        self.0.get(&seed)
+        self.by_seed.get(&seed)
     }
+}
 
-    pub(super) fn now(&self, attempt: Attempt) -> Now {
-        let known = self.0.get(&attempt.seed).and_then(|it| it.run_as.known.clone());
-        match (known, attempt.passed()) {
-            (None, true) => Now::Passes,
-            (None, false) => Now::Fails(attempt),
-            (Some(known), false) => Now::FailsAsKnown(known),
-            (Some(known), true) => {
-                let reason = fixed(&known);
-                let verdict = Verdict::Liveness.to_string();
-                let symptom = Symptom { verdict, what: reason.clone() };
-                Now::Fails(Attempt { symptom, reason: Some(reason), ..attempt })
-            }
-        }
-    }
+fn task(seed: u64, scenario: &Scenario) -> Task {
+    Task { scenario: Some(scenario.to_string()), is_remembered: true, ..Task::made_up(seed) }
 }

@@ -13,43 +13,44 @@ use super::{
 use crate::{
     commands::CommandFailed,
     fuzz::{
-        found::{Found, faults, written},
-        generate,
+        found::{Found, faults, lines, written},
+        group::by_cause,
         smaller::{Limits, Smallest, make_smaller},
     },
+    scenario::{RunAs, Scenario},
     stop_signal,
 };
 
 /// Smaller scenarios that are tried for one failure.
 const SHRINK_TRIES: u32 = 200;
 
-/// Failures that are made small; more of them take long and seldom tell more.
-const SHRUNK_AT_MOST: usize = 10;
-
 impl Campaign<'_> {
-    /// Makes what was found smaller, one after the other.
+    /// Shrinks the example of each cause, one after the other.
     pub(super) fn make_smaller(&mut self) -> Result<(), CommandFailed> {
         if self.options.no_shrink {
             return Ok(());
         }
-        for index in 0..self.found.len().min(SHRUNK_AT_MOST) {
-            let found = self.found[index].clone();
+        let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
+        for found in examples {
             // What was lost once is lost each time.
-            let was_small = self.remembered.scenario(found.attempt.seed).is_some();
+            let was_small = found.is_saved || found.tried > 0;
             if found.attempt.lost || was_small || stop_signal::received().is_some() {
                 continue;
             }
-            let smallest = self.smaller_than(&found)?;
-            self.found[index].tried = smallest.tried;
-            if let Some(answer) = &smallest.answer {
-                let planted = self.options.planted;
-                let text = written(&smallest.scenario, &answer.attempt, planted, true);
-                self.write(&text, answer)?;
-                self.found[index].faults = faults(&smallest.scenario);
+            let Smallest { scenario, answer, tried } = self.smaller_than(&found)?;
+            let mut shrunk = Found { tried, ..found };
+            if let Some(answer) = answer {
+                let scenario = written(&scenario, &answer.attempt, self.options.planted, true);
+                self.write(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
+                (shrunk.faults, shrunk.lines) = (faults(&scenario), lines(&scenario));
                 // What is told at the end is of the file that is left.
-                self.found[index].attempt = answer.attempt.clone();
-                self.report()?;
+                shrunk.attempt = answer.attempt;
             }
+            let seed = shrunk.attempt.seed;
+            if let Some(found) = self.found.iter_mut().find(|it| it.attempt.seed == seed) {
+                *found = shrunk;
+            }
+            self.report()?;
         }
         Ok(())
     }
@@ -62,7 +63,8 @@ impl Campaign<'_> {
             run: Duration::from_secs(self.options.limit_s),
         };
         eprintln!("seed {seed}: making it smaller, for {time} at most");
-        let scenario = generate::scenario(seed, self.kinds);
+        let saved = self.scenario_of(seed)?;
+        let scenario = Scenario { story: Vec::new(), run_as: RunAs::default(), ..saved };
         let arguments = arguments_of(self.options);
         let smallest =
             make_smaller(&scenario, &found.attempt, &limits, &arguments, &mut |tried, now| {

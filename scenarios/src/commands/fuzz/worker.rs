@@ -8,12 +8,14 @@ use std::io::Write;
 
 use simulator::determinism::wall_time;
 
+use super::generator::Generator;
 use crate::{
     cli::Fuzz,
     commands::recording::Recording,
-    faults::Fault,
     fuzz::{
-        attempt_heard, found, generate,
+        attempt_heard,
+        cpu::cpu_time,
+        found,
         worker::{Answer, Task},
     },
     planted::Plant,
@@ -34,11 +36,7 @@ pub(in crate::commands) fn arguments(planted: Option<&'static Plant>) -> Vec<Str
 /// The same, for the worker of a campaign.
 pub(super) fn arguments_of(options: &Fuzz) -> Vec<String> {
     let mut arguments = arguments(options.planted);
-    for (option, words) in [("--only", &options.only), ("--without", &options.without)] {
-        for word in words {
-            arguments.extend([option.to_owned(), word.clone()]);
-        }
-    }
+    arguments.extend(Generator::arguments(options));
     if options.html {
         let folder = options.out.to_string_lossy().into_owned();
         arguments.extend(["--html".to_owned(), "--out".to_owned(), folder]);
@@ -47,11 +45,11 @@ pub(super) fn arguments_of(options: &Fuzz) -> Vec<String> {
 }
 
 /// Answers until nobody asks or listens any more.
-pub(super) fn work(options: &Fuzz, kinds: &[Fault]) -> Verdict {
+pub(super) fn work(options: &Fuzz, generator: &Generator) -> Verdict {
     let lines = std::io::stdin().lines().map_while(Result::ok);
     for task in lines.map_while(|line| serde_json::from_str::<Task>(&line).ok()) {
         let mut out = std::io::stdout().lock();
-        let answer = answer(options, kinds, &task);
+        let answer = answer(options, generator, &task);
         let written = serde_json::to_writer(&mut out, &answer).is_ok() && writeln!(out).is_ok();
         if !written {
             break;
@@ -60,10 +58,11 @@ pub(super) fn work(options: &Fuzz, kinds: &[Fault]) -> Verdict {
     Verdict::Pass
 }
 
-fn answer(options: &Fuzz, kinds: &[Fault], task: &Task) -> Answer {
+fn answer(options: &Fuzz, generator: &Generator, task: &Task) -> Answer {
+    let cpu_before = cpu_time();
     let given = task.scenario.as_ref().and_then(|text| parse(text).ok());
     let is_given = given.is_some();
-    let scenario = given.unwrap_or_else(|| generate::scenario(task.seed, kinds));
+    let scenario = given.unwrap_or_else(|| generator.scenario(task.seed));
     let (mut recording, began) = (Recording::default(), wall_time());
     let (attempt, ran) = attempt_heard(&scenario, task.seed, options.planted, &mut |event| {
         if options.html {
@@ -83,5 +82,7 @@ fn answer(options: &Fuzz, kinds: &[Fault], task: &Task) -> Answer {
         let written = found::written(&scenario, &attempt, options.planted, is_given);
         recording.page(&report, &written)
     });
-    Answer { attempt, page, is_remembered: task.is_remembered }
+    let cpu = cpu_time().zip(cpu_before).map(|(now, before)| now.saturating_sub(before));
+    let cpu_ms = u64::try_from(cpu.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+    Answer { attempt, page, is_remembered: task.is_remembered, tag: task.tag, cpu_ms }
 }

@@ -5,12 +5,13 @@
 //! text is escaped.
 //!
 //! Reading order: this file, [`chronicle`] (what is gathered while a run goes), `picture` (what is
-//! drawn where), `canvas` (the SVG), `events` (what happened, as text).
+//! drawn where), `canvas` (the SVG), `events` (what happened, as text), `writes` (the rule behind each write).
 
 mod canvas;
 pub mod chronicle;
 mod events;
 mod picture;
+mod writes;
 
 use std::{fmt::Write, time::Duration};
 
@@ -59,6 +60,8 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
     html.push_str(&events::just_before(report));
     let early = up_to_the_violation(report);
     html.push_str(&pictures(report, early.as_ref(), chronicle));
+    let until_violation = early.as_ref().map(|early| chronicle.until(early.took));
+    html.push_str(&writes::table(until_violation.as_ref().unwrap_or(chronicle)));
     html.push_str("<div class=\"columns\">\n");
     html.push_str(&events::list(early.as_ref().unwrap_or(report)));
     let _ = writeln!(
@@ -67,7 +70,7 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
         escape(&scenario.to_string())
     );
     if early.is_some() {
-        let all = events::list(report);
+        let all = writes::table(chronicle) + &events::list(report);
         let _ =
             writeln!(html, "<details>\n<summary>With all that followed</summary>\n{all}</details>");
     }
@@ -153,6 +156,7 @@ mod tests {
 
     use super::*;
     use crate::{
+        overheard::{Planned, Plans},
         report::{Moment, StepReport, Subject},
         run::{About, ClusterSnapshot, Event, Mark, Role},
         scenario::parse,
@@ -198,7 +202,15 @@ mod tests {
                     reason: "NoSpace".to_owned(),
                     message: "it is <full>".to_owned(),
                 }],
-                writes: [("MemberAdd".to_owned(), 1)].into(),
+                writes: [("MemberAdd".to_owned(), 1), ("PATCH configmaps".to_owned(), 2)].into(),
+                plans: Plans {
+                    previous: None,
+                    new: vec![
+                        Planned::acting("add members", "AddLearner"),
+                        Planned::waiting("promote learners", "LearnerStarting"),
+                    ],
+                },
+                destructive_calls: Vec::new(),
             })));
         }
         for (at, about) in [(1, About::User), (3, About::FaultBegins), (8, About::Violation)] {
@@ -227,7 +239,9 @@ mod tests {
             "demo-0: leader",
             "demo-0: runs, does not answer",
             "a &lt;thing&gt;",
-            "MemberAdd",
+            "1 × MemberAdd</td><td>add members (AddLearner)</td>",
+            "2 × PATCH configmaps</td><td>during: add members; promote learners</td>",
+            "1 × MemberAdd, up to 1.00 s: add members (AddLearner)",
             "NoSpace: it is &lt;full&gt;",
         ] {
             assert!(html.contains(part), "{part} is missing:\n{html}");

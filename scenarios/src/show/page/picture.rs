@@ -232,21 +232,20 @@ impl Drawing<'_> {
     /// A row for each kind of call, a dot where it was made.
     fn writes(&mut self) {
         let snapshots = self.chronicle.snapshots();
-        let mut made: BTreeMap<&str, Vec<(Duration, u64)>> = BTreeMap::new();
+        let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
         for snapshot in snapshots {
-            for (call, count) in &snapshot.writes {
-                // That somebody leads or tells of it is no work on the cluster.
-                if !call.ends_with(" leases") && !call.ends_with(" events") {
-                    made.entry(call).or_default().push((snapshot.at, *count));
-                }
+            for (call, count) in super::writes::of(snapshot) {
+                made.entry(call).or_default().push((snapshot, count));
             }
         }
         for (call, times) in made {
             self.rule(self.y + 7.0);
-            for (at, count) in times {
+            for (ClusterSnapshot { at, plans, .. }, count) in times {
                 let radius = (2.5 + (count as f64).sqrt()).min(7.0);
-                let hint = format!("{count} × {call}, up to {}", seconds(at));
-                let place = (self.canvas.x(at), self.y + 7.0);
+                let rule = super::writes::rule_behind(call, plans).map(|rule| format!(": {rule}"));
+                let rule = rule.unwrap_or_default();
+                let hint = format!("{count} × {call}, up to {}{rule}", seconds(*at));
+                let place = (self.canvas.x(*at), self.y + 7.0);
                 self.canvas.dot(place, radius, "#6d28d9", &hint);
             }
             self.canvas.name(self.y + 11.0, call);

@@ -1,0 +1,83 @@
+//! Known causes: those of the saved scenarios that are marked `known to fail`.
+//!
+//! A file does not store its cause. Each campaign runs the file, so the cause is always the one that
+//! this build computes, and a file that passes no longer excuses anything.
+
+use super::campaign::{Campaign, no_process};
+use crate::{
+    commands::CommandFailed,
+    fuzz::{Attempt, Symptom, cause::Cause, group::KnownCause, worker::Answer},
+    report::Verdict,
+    scenario::run_as::fixed,
+    stop_signal,
+};
+
+impl Campaign<'_> {
+    /// Runs every file that is known to fail, whatever the shard, and records its cause. Returns a
+    /// failure for each file of this shard that passes now.
+    pub(super) fn learn_known_causes(&mut self) -> Result<Vec<Answer>, CommandFailed> {
+        let tasks = self.remembered.known.iter().map(|file| file.task.clone());
+        let mut answers = Vec::new();
+        let collect = |answer| {
+            answers.push(answer);
+            true
+        };
+        self.crew()
+            .run(tasks, || stop_signal::received().is_some(), collect)
+            .map_err(no_process)?;
+        answers.sort_by_key(|answer| answer.tag);
+        let (shard, mut passing) = (self.options.shard, Vec::new());
+        for answer in answers {
+            let saved = &self.remembered.known[answer.tag];
+            let (file, note) = (saved.path.display().to_string(), saved.note.clone());
+            if !answer.attempt.passed() {
+                eprintln!("{file}: fails as is known: {note}");
+                self.add_known(KnownCause {
+                    cause: answer.attempt.cause,
+                    file,
+                    note,
+                    seeds: vec![],
+                });
+                continue;
+            }
+            eprintln!("{file}: passes, so it marks no cause as known");
+            // `ci` runs a renamed file with the other scenarios, and reports it there.
+            if !saved.is_renamed && answer.tag as u64 % shard.of == shard.index {
+                passing
+                    .push(Answer { attempt: passes_now(answer.attempt, &file, &note), ..answer });
+            }
+        }
+        Ok(passing)
+    }
+
+    /// Adds a known cause, or its seeds if another file or shard has the same cause.
+    pub(super) fn add_known(&mut self, new: KnownCause) {
+        match self.known.iter_mut().find(|known| known.cause == new.cause) {
+            Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),
+            None => self.known.push(new),
+        }
+    }
+
+    /// Counts a failure under its cause if that is known, and returns whether it is.
+    pub(super) fn count_if_known(&mut self, failed: &Attempt) -> bool {
+        let Some(known) = self.known.iter_mut().find(|known| known.cause == failed.cause) else {
+            return false;
+        };
+        if known.seeds.is_empty() {
+            self.progress.clear();
+            eprintln!("seed {}: same cause as {}, which is known to fail", failed.seed, known.file);
+        }
+        known.add_seed(failed.seed);
+        self.tally.known += 1;
+        true
+    }
+}
+
+/// The failure of a file that is marked `known to fail` and passes. Each file is its own cause.
+fn passes_now(attempt: Attempt, file: &str, note: &str) -> Attempt {
+    let (verdict, reason) = (Verdict::Liveness.to_string(), fixed(note));
+    let what = format!("{file} is marked as known to fail, and passes");
+    let cause = Cause { verdict: verdict.clone(), what, rule: None, call: None };
+    let symptom = Symptom { verdict, what: reason.clone() };
+    Attempt { symptom, cause, reason: Some(reason), ..attempt }
+}

@@ -1,0 +1,144 @@
+//! The verdict of a campaign, and the reports and the shard result that it writes.
+
+use simulator::determinism::wall_time;
+
+use super::{
+    campaign::{Campaign, Role},
+    generator::Generator,
+};
+use crate::{
+    cli::Fuzz,
+    commands::{CommandFailed, save, save_report},
+    fuzz::{
+        found::Found,
+        group::by_cause,
+        shard::{ShardResult, ShardState, build_id, result_file},
+    },
+    report::Verdict,
+    show::{campaign as show, summary},
+    stop_signal::{self, StopSignal},
+};
+
+/// The outcome of a campaign.
+pub(in crate::commands) struct Over {
+    pub(in crate::commands) verdict: Verdict,
+    pub(in crate::commands) stopped: Option<StopSignal>,
+    pub(in crate::commands) runs: u64,
+    pub(in crate::commands) found: Vec<Found>,
+    /// Known causes and coverage, as Markdown.
+    pub(in crate::commands) notes: String,
+}
+
+impl Over {
+    /// The verdict. A campaign that a signal stopped has not passed.
+    pub(super) fn exit(&self) -> Result<Verdict, CommandFailed> {
+        match self.stopped {
+            Some(signal) if self.verdict == Verdict::Pass => Err(CommandFailed::StoppedBy(signal)),
+            _ => Ok(self.verdict),
+        }
+    }
+}
+
+impl Campaign<'_> {
+    /// Writes the JUnit report as it stands.
+    pub(super) fn report(&self) -> Result<(), CommandFailed> {
+        let Some(path) = &self.options.junit else { return Ok(()) };
+        save(path, &show::junit(&self.shown())).map_err(|error| {
+            let path = path.display();
+            CommandFailed::Cannot(format!("error: failed to write --junit {path}: {error}"))
+        })
+    }
+
+    /// Writes the result for `scenarios merge` as it stands.
+    pub(super) fn save_result(&self) -> Result<(), CommandFailed> {
+        let Role::Shard { folder, suite } = &self.role else { return Ok(()) };
+        let seeds = by_cause(&self.found).into_iter().map(|group| group.example.attempt.seed);
+        let examples = seeds.filter_map(|seed| Some((seed, self.texts.get(&seed)?.clone())));
+        let result = ShardResult {
+            build: own_build()?,
+            options: shared_options(self.options),
+            shard: self.options.shard.index + 1,
+            shards: self.options.shard.of,
+            state: self.state,
+            wall_ms: u64::try_from(self.shown().wall.as_millis()).unwrap_or(u64::MAX),
+            tally: self.tally.clone(),
+            found: self.found.clone(),
+            examples: examples.collect(),
+            known: self.known.clone(),
+            suite: suite.clone(),
+        };
+        let text = serde_json::to_string(&result).map_err(|error| {
+            CommandFailed::Cannot(format!("error: failed to encode the shard's result: {error}"))
+        })?;
+        save_report(&result_file(folder, self.options.shard), &(text + "\n"))
+    }
+
+    /// Writes the final reports and prints the verdict.
+    pub(super) fn conclude(self) -> Result<Over, CommandFailed> {
+        self.report()?;
+        self.save_result()?;
+        let shown = self.shown();
+        if self.options.json {
+            println!("{:#}", show::document(&shown));
+        } else {
+            print!("{}", show::text(&shown));
+        }
+        let (verdict, stopped, notes) = (shown.verdict, shown.stopped, summary::notes(&shown));
+        Ok(Over { verdict, stopped, runs: self.tally.runs, found: self.found, notes })
+    }
+
+    pub(super) fn shown(&self) -> show::Campaign<'_> {
+        let merged = match &self.role {
+            Role::Merge(merged) => Some(merged),
+            Role::Shard { .. } => None,
+        };
+        let scenarios = merged.iter().flat_map(|it| &it.suite.failed).map(|it| it.verdict);
+        let verdicts = self.found.iter().map(|found| found.attempt.verdict()).chain(scenarios);
+        let mut verdict = verdicts.fold(Verdict::Pass, Verdict::worse);
+        if verdict == Verdict::Pass && merged.is_some_and(|it| !it.problems.is_empty()) {
+            verdict = Verdict::Crash;
+        }
+        if self.took.is_some() && self.has_missed_a_goal() {
+            verdict = verdict.worse(Verdict::Liveness);
+        }
+        show::Campaign {
+            tally: &self.tally,
+            found: &self.found,
+            known: &self.known,
+            merged,
+            wall: self.took.unwrap_or_else(|| wall_time() - self.began),
+            options: self.options,
+            verdict,
+            stopped: stop_signal::received(),
+        }
+    }
+
+    fn has_missed_a_goal(&self) -> bool {
+        self.state == ShardState::NothingTested
+            || self.options.until_reached.is_some_and(|times| !self.tally.missing(times).is_empty())
+            || (self.options.require_coverage && !self.tally.coverage.is_complete())
+    }
+}
+
+pub(super) fn own_build() -> Result<String, CommandFailed> {
+    build_id().map_err(|error| {
+        CommandFailed::Cannot(format!(
+            "error: failed to read this program's executable to identify its build: {error}; make \
+             it readable, or build it with BUILD_COMMIT set"
+        ))
+    })
+}
+
+/// The options that all shards of one campaign share. `merge` continues the campaign with them.
+fn shared_options(options: &Fuzz) -> Vec<String> {
+    let given = [
+        Some(format!("--seed={}", options.seed)),
+        options.wanted().map(|seeds| format!("--seeds={seeds}")),
+        options.lasting.map(|time| format!("--for={time}")),
+        options.until_reached.map(|times| format!("--until-reached={times}")),
+        options.require_coverage.then(|| "--require-coverage".to_owned()),
+        options.planted.map(|plant| format!("--planted={}", plant.name)),
+        Some(format!("--limit-s={}", options.limit_s)),
+    ];
+    given.into_iter().flatten().chain(Generator::arguments(options)).collect()
+}

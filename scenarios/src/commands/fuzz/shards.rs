@@ -1,0 +1,211 @@
+//! Reads the results of shards, and checks that they make up one whole campaign.
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use crate::fuzz::shard::{ShardResult, ShardState, is_result_file};
+
+/// A reason why the results are not one whole campaign.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Problem {
+    #[error("failed to read {path}: {source}; check the path")]
+    Unreadable { path: PathBuf, source: io::Error },
+    #[error("{0} contains no result-I-of-N.json; name the --out folder of `fuzz` or `ci`")]
+    NoResult(PathBuf),
+    #[error("{path} is truncated or is not a result of this build ({source}); copy it again")]
+    Damaged { path: PathBuf, source: serde_json::Error },
+    #[error(
+        "{path} is from build {build}, and this program is build {own}; run all shards and the \
+         merge with the same build"
+    )]
+    OtherBuild { path: PathBuf, build: String, own: String },
+    #[error(
+        "{path} is from another campaign ({campaign}) than {first} ({expected}); leave one out"
+    )]
+    OtherCampaign { path: PathBuf, campaign: String, first: PathBuf, expected: String },
+    #[error("shard {shard} is given twice, as {first} and as {second}; leave one out")]
+    Duplicate { shard: String, first: PathBuf, second: PathBuf },
+    #[error("shard {0} is missing; add its folder, or run it again")]
+    Missing(String),
+    #[error("shard {shard} is incomplete: {why}")]
+    Incomplete { shard: String, why: &'static str },
+}
+
+/// The results that can be joined, and what is wrong with the set.
+#[derive(Debug, Default)]
+pub(super) struct Shards {
+    /// Each result with its file, by shard number.
+    pub(super) results: BTreeMap<u64, (PathBuf, ShardResult)>,
+    pub(super) problems: Vec<Problem>,
+}
+
+impl Shards {
+    /// Reads all results in and below the folders. Only results of `build` are usable.
+    pub(super) fn read(folders: &[PathBuf], build: &str) -> Self {
+        let mut shards = Self::default();
+        for folder in folders {
+            match result_files(folder) {
+                Ok(files) if files.is_empty() => {
+                    shards.problems.push(Problem::NoResult(folder.clone()));
+                }
+                Ok(files) => {
+                    for file in files {
+                        let problem = shards.add(file, build).err();
+                        shards.problems.extend(problem.map(|problem| *problem));
+                    }
+                }
+                Err(source) => {
+                    shards.problems.push(Problem::Unreadable { path: folder.clone(), source });
+                }
+            }
+        }
+        shards.check_completeness();
+        shards
+    }
+
+    pub(super) fn first(&self) -> Option<&ShardResult> {
+        self.results.values().next().map(|(_, result)| result)
+    }
+
+    fn add(&mut self, path: PathBuf, own: &str) -> Result<(), Box<Problem>> {
+        let bytes =
+            fs::read(&path).map_err(|source| Problem::Unreadable { path: path.clone(), source })?;
+        let result: ShardResult = serde_json::from_slice(&bytes)
+            .map_err(|source| Problem::Damaged { path: path.clone(), source })?;
+        if result.build != own {
+            return Err(
+                Problem::OtherBuild { path, build: result.build, own: own.to_owned() }.into()
+            );
+        }
+        if let Some((first, other)) = self.results.values().next() {
+            let (campaign, expected) = (campaign(&result), campaign(other));
+            if campaign != expected {
+                let first = first.clone();
+                return Err(Problem::OtherCampaign { path, campaign, first, expected }.into());
+            }
+        }
+        if let Some((first, _)) = self.results.get(&result.shard) {
+            let shard = format!("{}/{}", result.shard, result.shards);
+            return Err(Problem::Duplicate { shard, first: first.clone(), second: path }.into());
+        }
+        self.results.insert(result.shard, (path, result));
+        Ok(())
+    }
+
+    fn check_completeness(&mut self) {
+        let count = self.first().map_or(0, |result| result.shards);
+        for number in 1..=count {
+            let shard = format!("{number}/{count}");
+            let why = match self.results.get(&number).map(|(_, result)| result.state) {
+                None => {
+                    self.problems.push(Problem::Missing(shard));
+                    continue;
+                }
+                Some(ShardState::Finished) => continue,
+                Some(ShardState::Running) => "it was killed or is still running; run it to its end",
+                Some(ShardState::StoppedBySignal) => "a signal stopped it; run it again",
+                Some(ShardState::StoppedAtFirstFailure) => {
+                    "it stopped at its first failure; run it with --keep-going"
+                }
+                Some(ShardState::NothingTested) => "no run ended in its time; give a longer --for",
+            };
+            self.problems.push(Problem::Incomplete { shard, why });
+        }
+    }
+}
+
+/// Describes the campaign of a result. All of its shards have the same description.
+fn campaign(result: &ShardResult) -> String {
+    let command = if result.suite.is_some() { "ci" } else { "fuzz" };
+    format!("{command} {} in {} shards", result.options.join(" "), result.shards)
+}
+
+/// The result files in and below a folder, sorted. Skips subfolders that cannot be read, such as
+/// `lost+found`: a result in one of them is reported as missing.
+fn result_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            files.extend(result_files(&entry.path()).unwrap_or_default());
+        } else if is_result_file(&entry.path()) {
+            files.push(entry.path());
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn result(shard: u64) -> ShardResult {
+        ShardResult {
+            build: "ours".to_owned(),
+            options: vec!["--seed=1".to_owned()],
+            shard,
+            shards: 2,
+            state: ShardState::Finished,
+            wall_ms: 0,
+            tally: Default::default(),
+            found: Vec::new(),
+            examples: BTreeMap::new(),
+            known: Vec::new(),
+            suite: None,
+        }
+    }
+
+    fn json(result: &ShardResult) -> String {
+        serde_json::to_string(result).expect("JSON")
+    }
+
+    /// The problems of a good first shard together with these files.
+    fn problems(others: &[String]) -> Vec<Problem> {
+        let root = tempfile::tempdir().expect("a folder");
+        for (index, text) in [json(&result(1))].iter().chain(others).enumerate() {
+            let folder = root.path().join(index.to_string());
+            fs::create_dir(&folder).expect("created");
+            fs::write(folder.join("result-1-of-2.json"), text).expect("written");
+        }
+        Shards::read(&[root.path().to_owned()], "ours").problems
+    }
+
+    #[test]
+    fn a_whole_campaign_has_no_problem() {
+        assert!(problems(&[json(&result(2))]).is_empty());
+    }
+
+    #[test]
+    fn a_missing_truncated_or_duplicated_shard_is_a_problem() {
+        let second = json(&result(2));
+        assert!(matches!(&problems(&[])[..], [Problem::Missing(shard)] if shard == "2/2"));
+        let truncated = problems(&[second[..second.len() / 2].to_owned()]);
+        assert!(matches!(truncated[..], [Problem::Damaged { .. }, Problem::Missing(_)]));
+        assert!(matches!(problems(&[second.clone(), second])[..], [Problem::Duplicate { .. }]));
+    }
+
+    #[test]
+    fn a_shard_of_another_build_or_campaign_is_left_out() {
+        let other = problems(&[json(&ShardResult { build: "theirs".to_owned(), ..result(2) })]);
+        assert!(matches!(other[..], [Problem::OtherBuild { .. }, Problem::Missing(_)]));
+        let options = vec!["--seed=9".to_owned()];
+        for other in [ShardResult { options, ..result(2) }, ShardResult { shards: 3, ..result(2) }]
+        {
+            let other = problems(&[json(&other)]);
+            assert!(matches!(other[..], [Problem::OtherCampaign { .. }, Problem::Missing(_)]));
+        }
+    }
+
+    #[test]
+    fn a_shard_that_did_not_finish_is_a_problem() {
+        use ShardState::{NothingTested, Running, StoppedAtFirstFailure, StoppedBySignal};
+        for state in [Running, StoppedBySignal, StoppedAtFirstFailure, NothingTested] {
+            let found = problems(&[json(&ShardResult { state, ..result(2) })]);
+            assert!(matches!(found[..], [Problem::Incomplete { .. }]), "{state:?}");
+        }
+    }
+}

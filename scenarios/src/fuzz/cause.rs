@@ -1,0 +1,245 @@
+//! The cause of a failure: the key by which campaigns group failures and recognize known ones.
+
+use std::{collections::BTreeMap, fmt, time::Duration};
+
+use chaos::Violation;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    overheard::{LOGS_NO_ERROR, Planned},
+    report::Verdict,
+    run::{About, ClusterSnapshot, Event, Outcome},
+};
+
+/// A planner that has spent this long on one action or waiting reason without settling is stuck.
+const STUCK_AFTER: Duration = Duration::from_secs(30);
+
+/// Invariants that unrelated bugs violate, so that only the evidence tells the bugs apart.
+const SPLIT_BY_EVIDENCE: &[&str] = &[LOGS_NO_ERROR];
+
+/// Later words of a message are details, such as the list of objects that are left.
+const MAX_WORDS: usize = 24;
+
+/// Two failures with equal causes count as one bug.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Cause {
+    pub verdict: String,
+    /// The violated invariant, the state that the planner is stuck in, or the symptom.
+    pub what: String,
+    /// The planner rule that made the offending call or is stuck.
+    pub rule: Option<String>,
+    /// The offending call: the planner's action, or the kind of request if no action made it.
+    pub call: Option<String>,
+}
+
+impl Cause {
+    /// Decides the cause of a failed run. This is the only place that defines "the same bug".
+    pub(super) fn of(outcome: &Outcome, clues: &Clues) -> Self {
+        let verdict = outcome.verdict.to_string();
+        if let Some(violation) = outcome.violations.first() {
+            let what = match SPLIT_BY_EVIDENCE.contains(&violation.invariant) {
+                true => format!("{}: {}", violation.invariant, masked(&violation.evidence)),
+                false => violation.invariant.to_owned(),
+            };
+            let offending = clues.offending_call(violation);
+            let rule = offending.and_then(|call| call.rule.clone());
+            return Self { verdict, what, rule, call: offending.map(|call| call.kind.clone()) };
+        }
+        // A stuck planner fails whichever expectation comes next, so the symptom would split one bug.
+        match clues.stuck().filter(|_| outcome.verdict == Verdict::Liveness) {
+            Some((step, rule)) => {
+                Self { verdict, what: format!("the planner is stuck at {step}"), rule, call: None }
+            }
+            None => {
+                Self::of_message(outcome.verdict, outcome.reason.as_deref().unwrap_or_default())
+            }
+        }
+    }
+
+    /// The cause of a failure of which only a message is known.
+    pub(crate) fn of_message(verdict: Verdict, message: &str) -> Self {
+        Self { verdict: verdict.to_string(), what: masked(message), rule: None, call: None }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.what)?;
+        self.call.iter().try_for_each(|call| write!(f, "; call: {call}"))?;
+        self.rule.iter().try_for_each(|rule| write!(f, "; planner rule: {rule}"))
+    }
+}
+
+/// A message without what differs between seeds: the scenario line that it quotes first, and
+/// numbers, IDs and member names.
+fn masked(message: &str) -> String {
+    let after_quote = message.strip_prefix('`').and_then(|rest| rest.split_once('`'));
+    let words = after_quote.map_or(message, |(_, rest)| rest).split_whitespace();
+    let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
+    let mut words: Vec<&str> = words.map(|word| if has_digit(word) { "#" } else { word }).collect();
+    words.dedup();
+    words.truncate(MAX_WORDS);
+    words.join(" ")
+}
+
+/// What the events of a run say about the cause, should the run fail.
+#[derive(Debug, Default)]
+pub(super) struct Clues {
+    cluster: String,
+    calls: Vec<Suspect>,
+    /// The step of the cluster's last plan; `None` if the planner has settled.
+    step: Option<Step>,
+    /// The time spent on each step since the planner settled, the user acted, or a fault began or ended.
+    spent: BTreeMap<Step, Duration>,
+    now: Duration,
+}
+
+/// An action or a waiting reason, with its rule.
+type Step = (String, Option<String>);
+
+/// A call of the operator that can cost data.
+#[derive(Debug)]
+struct Suspect {
+    seen_at: Duration,
+    /// The call as a violation's evidence quotes it, such as `DELETE pods demo-1`.
+    text: String,
+    kind: String,
+    rule: Option<String>,
+}
+
+impl Clues {
+    pub(super) fn for_cluster(name: &str) -> Self {
+        Self { cluster: name.to_owned(), ..Self::default() }
+    }
+
+    pub(super) fn record(&mut self, event: &Event) {
+        match event {
+            Event::Looked(snapshot) => self.observe(snapshot),
+            Event::Marked(mark) if mark.about != About::Violation => self.spent.clear(),
+            _ => {}
+        }
+    }
+
+    fn observe(&mut self, snapshot: &ClusterSnapshot) {
+        if let Some(step) = &self.step {
+            *self.spent.entry(step.clone()).or_default() += snapshot.at.saturating_sub(self.now);
+        }
+        self.now = snapshot.at;
+        self.calls.extend(snapshot.destructive_calls.iter().map(|call| suspect(call, snapshot)));
+        for plan in snapshot.plans.new.iter().filter(|plan| plan.cluster == self.cluster) {
+            let Planned { rule, action, waiting, .. } = plan.clone();
+            self.step = action.or(waiting).map(|step| (step, rule));
+            if self.step.is_none() {
+                self.spent.clear();
+            }
+        }
+    }
+
+    fn offending_call(&self, violation: &Violation) -> Option<&Suspect> {
+        let mut calls = self.calls.iter();
+        calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
+    }
+
+    /// The step on which a stuck planner has spent the most time. The last step would not do: a
+    /// planner that gives up and starts over is at a different point of that cycle in each seed.
+    fn stuck(&self) -> Option<Step> {
+        let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
+        (*spent >= STUCK_AFTER).then(|| step.clone())
+    }
+}
+
+/// A rule counts only if its action makes the call: one that merely ran at the same time differs
+/// from seed to seed.
+fn suspect(text: &str, snapshot: &ClusterSnapshot) -> Suspect {
+    // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
+    let words: Vec<&str> = text.split(' ').collect();
+    let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());
+    let request = words[..words.len().min(if is_http { 2 } else { 1 })].join(" ");
+    let plan = snapshot.plans.that_make(&request).pop();
+    Suspect {
+        seen_at: snapshot.at,
+        text: text.to_owned(),
+        kind: plan.and_then(|plan| plan.action.clone()).unwrap_or(request),
+        rule: plan.and_then(|plan| plan.rule.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{overheard::Plans, run::Ran};
+
+    /// Clues from observations, each with its second, its plan and its destructive call.
+    fn clues(observations: &[(u64, Planned, Option<&str>)]) -> Clues {
+        let mut clues = Clues::for_cluster("demo");
+        for (second, plan, call) in observations {
+            clues.record(&Event::Looked(Box::new(ClusterSnapshot {
+                at: Duration::from_secs(*second),
+                plans: Plans { previous: None, new: vec![plan.clone()] },
+                destructive_calls: call.iter().map(ToString::to_string).collect(),
+                ..ClusterSnapshot::default()
+            })));
+        }
+        clues
+    }
+
+    fn outcome(verdict: Verdict, reason: &str) -> Outcome {
+        Outcome { verdict, ..Ran::crashed(reason.to_owned(), Duration::ZERO).outcome }
+    }
+
+    fn violated(invariant: &'static str, evidence: &str, clues: &Clues) -> Cause {
+        let at = Duration::from_secs(9);
+        let violations = vec![Violation { invariant, at, evidence: evidence.to_owned() }];
+        Cause::of(&Outcome { violations, ..outcome(Verdict::Safety, evidence) }, clues)
+    }
+
+    #[test]
+    fn a_violation_is_split_by_the_rule_that_made_the_offending_call() {
+        let cause = |plan, call| {
+            violated("copies", &format!("{call} left 2"), &clues(&[(9, plan, Some(call))]))
+        };
+        let restart = |rule| Planned::acting(rule, "RestartPod");
+        let first = cause(restart("a"), "DELETE pods demo-1");
+        assert_eq!(first.to_string(), "copies; call: RestartPod; planner rule: a");
+        assert_eq!(first, cause(restart("a"), "POST pods/eviction demo-4"));
+        assert_ne!(first, cause(restart("b"), "DELETE pods demo-1"));
+        let unplanned = cause(restart("a"), "MemberRemove 8e9f");
+        assert_eq!(unplanned.to_string(), "copies; call: MemberRemove");
+    }
+
+    #[test]
+    fn a_call_that_the_evidence_does_not_name_is_not_part_of_the_cause() {
+        let clues = clues(&[(9, Planned::acting("a", "RestartPod"), Some("DELETE pods demo-1"))]);
+        assert_eq!(violated("no lost write", "key 7 is gone", &clues).to_string(), "no lost write");
+    }
+
+    #[test]
+    fn different_errors_in_the_log_of_the_operator_are_different_causes() {
+        let cause = |evidence| violated(LOGS_NO_ERROR, evidence, &Clues::default());
+        assert_eq!(cause("demo-1 is removed twice"), cause("demo-2 is removed twice"));
+        assert_ne!(cause("demo-1 is removed twice"), cause("demo-1 has no claim"));
+    }
+
+    #[test]
+    fn the_longest_wait_of_a_planner_that_does_not_settle_is_the_cause() {
+        let waits = |reason| Planned::waiting("promote learners", reason);
+        let cause = |message, last: &Planned, end| {
+            let seen = [(0, waits("LearnerBehind"), None), (end, last.clone(), None)];
+            Cause::of(&outcome(Verdict::Liveness, message), &clues(&seen)).to_string()
+        };
+        let stuck = "the planner is stuck at LearnerBehind; planner rule: promote learners";
+        assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 300), stuck);
+        assert_eq!(cause("not ready", &waits("LearnerStarting"), 300), stuck);
+        assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 5), "there are # pods");
+        let settled = Planned { cluster: "demo".to_owned(), ..Planned::default() };
+        assert_eq!(cause("there are 2 pods", &settled, 300), "there are # pods");
+    }
+
+    #[test]
+    fn a_symptom_does_not_depend_on_the_expectation_or_the_size_of_the_cluster() {
+        assert_eq!(
+            masked("`expect 1 member for 5s` did not hold: demo-0 left"),
+            masked("`expect 3 members for 1m` did not hold: demo-1, demo-2 left"),
+        );
+    }
+}

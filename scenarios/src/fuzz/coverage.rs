@@ -1,0 +1,135 @@
+//! Planner coverage: the rules, actions and waiting reasons that runs have reached.
+//!
+//! The complete lists come from the operator's code.
+
+use std::collections::BTreeMap;
+
+use operator::plan::{Action, Waiting, rule_names};
+use serde::{Deserialize, Serialize};
+
+use crate::overheard::Planned;
+
+/// Waiting reasons that no simulated run can reach, and why. `--require-coverage` skips them.
+const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
+    ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
+    (
+        "LoginRequired",
+        "no scenario step or fault turns on etcd authentication without the operator",
+    ),
+];
+
+/// The number of plans with each rule, action and waiting reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    rules: BTreeMap<String, u64>,
+    actions: BTreeMap<String, u64>,
+    waiting_reasons: BTreeMap<String, u64>,
+}
+
+/// The coverage of one of the three lists.
+#[derive(Debug, Serialize)]
+pub(crate) struct Section<'a> {
+    #[serde(skip)]
+    pub title: &'static str,
+    pub total: usize,
+    pub reached: &'a BTreeMap<String, u64>,
+    /// Never reached, and not exempt.
+    pub never_reached: Vec<&'static str>,
+    /// Never reached and exempt, with the reason.
+    pub exempt: BTreeMap<&'static str, &'static str>,
+}
+
+impl Coverage {
+    pub(crate) fn count(&mut self, plan: &Planned) {
+        let fields = [
+            (&mut self.rules, &plan.rule),
+            (&mut self.actions, &plan.action),
+            (&mut self.waiting_reasons, &plan.waiting),
+        ];
+        for (counts, name) in fields {
+            if let Some(name) = name {
+                *counts.entry(name.clone()).or_default() += 1;
+            }
+        }
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        add_counts(&mut self.rules, &other.rules);
+        add_counts(&mut self.actions, &other.actions);
+        add_counts(&mut self.waiting_reasons, &other.waiting_reasons);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Rules, actions and waiting reasons, in this order.
+    pub(crate) fn sections(&self) -> [Section<'_>; 3] {
+        let rules: Vec<_> = rule_names().collect();
+        [
+            section("planner rules", &rules, &self.rules, &[]),
+            section("actions", Action::NAMES, &self.actions, &[]),
+            section(
+                "waiting reasons",
+                Waiting::NAMES,
+                &self.waiting_reasons,
+                EXEMPT_WAITING_REASONS,
+            ),
+        ]
+    }
+
+    /// Whether everything that is not exempt was reached.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.sections().iter().all(|section| section.never_reached.is_empty())
+    }
+}
+
+fn section<'a>(
+    title: &'static str,
+    names: &[&'static str],
+    reached: &'a BTreeMap<String, u64>,
+    exemptions: &[(&'static str, &'static str)],
+) -> Section<'a> {
+    let exempt = exemptions.iter().copied().filter(|(name, _)| !reached.contains_key(*name));
+    let exempt: BTreeMap<_, _> = exempt.collect();
+    let is_missing = |name: &&str| !reached.contains_key(*name) && !exempt.contains_key(*name);
+    let never_reached = names.iter().copied().filter(is_missing).collect();
+    Section { title, total: names.len(), reached, never_reached, exempt }
+}
+
+pub(super) fn add_counts(sum: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
+    for (name, count) in more {
+        *sum.entry(name.clone()).or_default() += count;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_exemption_names_a_waiting_reason() {
+        for (name, _) in EXEMPT_WAITING_REASONS {
+            assert!(Waiting::NAMES.contains(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn coverage_is_complete_once_the_sum_has_every_name_that_is_not_exempt() {
+        let (mut most, mut rest) = (Coverage::default(), Coverage::default());
+        for rule in rule_names() {
+            Action::NAMES.iter().for_each(|action| most.count(&Planned::acting(rule, action)));
+        }
+        let skipped = ["Stopping", "ForeignMember", "LoginRequired"];
+        for reason in Waiting::NAMES.iter().filter(|reason| !skipped.contains(reason)) {
+            most.count(&Planned::waiting("add members", reason));
+        }
+        let missing = most.sections().map(|section| section.never_reached);
+        assert_eq!(missing, [vec![], vec![], vec!["Stopping"]]);
+        assert!(!most.is_complete());
+        rest.count(&Planned::waiting("add members", "Stopping"));
+        most.add(&rest);
+        assert!(most.is_complete());
+        assert!(most.sections()[2].exempt.contains_key("LoginRequired"));
+    }
+}

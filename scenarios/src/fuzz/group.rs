@@ -1,0 +1,71 @@
+//! Failures grouped by cause, and the causes that are already known.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{cause::Cause, found::Found};
+
+/// The failures with one cause.
+#[derive(Debug, Serialize)]
+pub(crate) struct Group<'a> {
+    pub cause: &'a Cause,
+    /// In ascending order.
+    pub seeds: Vec<u64>,
+    /// The failure that stands for the group in reports, and the only one that is shrunk.
+    pub example: &'a Found,
+}
+
+/// The cause of a saved scenario that is marked `known to fail`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct KnownCause {
+    pub cause: Cause,
+    /// The saved scenario.
+    pub file: String,
+    /// The text of its `known to fail` line.
+    pub note: String,
+    /// The seeds that failed with this cause, in ascending order.
+    pub seeds: Vec<u64>,
+}
+
+impl KnownCause {
+    pub(crate) fn add_seed(&mut self, seed: u64) {
+        self.seeds.insert(self.seeds.partition_point(|other| *other < seed), seed);
+    }
+}
+
+/// Groups failures. The result does not depend on the order in which they arrived.
+pub(crate) fn by_cause(failures: &[Found]) -> Vec<Group<'_>> {
+    let mut groups: BTreeMap<&Cause, Group<'_>> = BTreeMap::new();
+    for found in failures {
+        let cause = &found.attempt.cause;
+        let group = groups.entry(cause).or_insert(Group { cause, seeds: vec![], example: found });
+        group.seeds.push(found.attempt.seed);
+        if rank(found) < rank(group.example) {
+            group.example = found;
+        }
+    }
+    groups.values_mut().for_each(|group| group.seeds.sort_unstable());
+    groups.into_values().collect()
+}
+
+/// The best example is one that needs no more shrinking, and then the shortest.
+fn rank(found: &Found) -> (bool, usize, u64) {
+    (!found.is_saved && found.tried == 0, found.lines, found.attempt.seed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cause_has_one_group_with_its_seeds_and_its_shortest_scenario() {
+        let failures = [(9, "a", 30), (2, "b", 50), (7, "a", 10), (4, "a", 20)];
+        let failures =
+            failures.map(|(seed, what, lines)| Found { lines, ..Found::sample(seed, what) });
+        let groups = by_cause(&failures);
+        let groups: Vec<_> =
+            groups.iter().map(|it| (&it.seeds[..], it.example.attempt.seed)).collect();
+        assert_eq!(groups, [(&[4, 7, 9][..], 7), (&[2], 2)]);
+    }
+}

@@ -1,0 +1,128 @@
+//! The result that each shard of a campaign leaves in its output folder for `scenarios merge`.
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    hash::{DefaultHasher, Hash, Hasher},
+    io::{self, Read},
+    path::{Path, PathBuf},
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{found::Found, group::KnownCause, tally::Tally};
+use crate::{
+    cli::{BUILD, Shard},
+    report::{Report, Verdict},
+};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ShardResult {
+    /// See [`build_id`].
+    pub build: String,
+    /// The options of `scenarios fuzz` that all shards of one campaign share.
+    pub options: Vec<String>,
+    /// The number of this shard, from 1.
+    pub shard: u64,
+    pub shards: u64,
+    pub state: ShardState,
+    pub wall_ms: u64,
+    pub tally: Tally,
+    pub found: Vec<Found>,
+    /// The scenario text of each group's example, by seed.
+    pub examples: BTreeMap<u64, String>,
+    pub known: Vec<KnownCause>,
+    /// The scenario files that `ci` ran before the campaign; `None` for `fuzz`.
+    pub suite: Option<Suite>,
+}
+
+/// How far a shard got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ShardState {
+    Running,
+    StoppedBySignal,
+    StoppedAtFirstFailure,
+    /// Its time was up before the first run ended.
+    NothingTested,
+    Finished,
+}
+
+/// The results of the scenario files that `ci` runs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Suite {
+    pub runs: usize,
+    /// Runs that failed and are marked `known to fail`.
+    pub known: usize,
+    pub failed: Vec<FailedScenario>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FailedScenario {
+    pub scenario: String,
+    pub seed: u64,
+    pub verdict: Verdict,
+    pub reason: String,
+    pub explanation: Vec<String>,
+    pub reproduce: String,
+}
+
+impl Suite {
+    pub(crate) fn of(reports: &[Report]) -> Self {
+        let failed = reports.iter().filter(|report| report.counted() != Verdict::Pass);
+        let failed = failed.map(|report| FailedScenario {
+            scenario: report.subject.scenario.clone(),
+            seed: report.subject.seed,
+            verdict: report.verdict,
+            reason: report.reason.clone().unwrap_or_default(),
+            explanation: report.explanation(),
+            reproduce: report.subject.reproduce.clone(),
+        });
+        let known = reports.iter().filter(|report| report.known.is_some()).count();
+        Self { runs: reports.len(), known, failed: failed.collect() }
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
+        self.runs += other.runs;
+        self.known += other.known;
+        self.failed.extend(other.failed);
+    }
+}
+
+/// What a merged report has in addition to the report of one campaign.
+#[derive(Debug, Default)]
+pub struct Merged {
+    /// The number of shards whose results were joined.
+    pub joined: usize,
+    /// The number of shards that the campaign has.
+    pub shards: u64,
+    /// Why the report is incomplete. A report with a problem never passes.
+    pub problems: Vec<String>,
+    pub suite: Suite,
+}
+
+/// The path of a shard's result. Shards can share a folder, because each has its own file.
+pub(crate) fn result_file(folder: &Path, shard: Shard) -> PathBuf {
+    folder.join(format!("result-{}-of-{}.json", shard.index + 1, shard.of))
+}
+
+pub(crate) fn is_result_file(path: &Path) -> bool {
+    let name = path.file_name().and_then(|name| name.to_str());
+    let shard = name.and_then(|name| name.strip_prefix("result-")?.strip_suffix(".json"));
+    shard.is_some_and(|shard| shard.replace("-of-", "/").parse::<Shard>().is_ok())
+}
+
+/// Identifies this build: by its commit if `BUILD_COMMIT` was set, and otherwise by its executable.
+pub(crate) fn build_id() -> io::Result<String> {
+    /// The linker puts its build ID near the start, so there is no need to hash the whole file.
+    const HEAD_BYTES: u64 = 16 * 1024;
+    if option_env!("BUILD_COMMIT").is_some_and(|commit| !commit.is_empty()) {
+        return Ok(BUILD.clone());
+    }
+    let executable = File::open(std::env::current_exe()?)?;
+    let (length, mut head) = (executable.metadata()?.len(), Vec::new());
+    executable.take(HEAD_BYTES).read_to_end(&mut head)?;
+    let mut hasher = DefaultHasher::new();
+    (length, head).hash(&mut hasher);
+    Ok(format!("{} (executable {:016x})", *BUILD, hasher.finish()))
+}

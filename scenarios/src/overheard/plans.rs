@@ -1,0 +1,183 @@
+//! The plans that the operator logs in its `planned` events, and the writes that they explain.
+
+use std::{cell::RefCell, collections::VecDeque, fmt};
+
+use tracing::{
+    Event, Metadata,
+    field::{Field, Visit},
+};
+
+thread_local! {
+    static LOGGED: RefCell<Logged> =
+        const { RefCell::new(Logged { previous: None, pending: VecDeque::new() }) };
+}
+
+/// Bounds the memory of a thread that runs an operator and never takes its plans.
+const MAX_PENDING: usize = 4096;
+
+/// The calls that carry out each action, named as in [`Calls`](crate::world::Calls).
+const CALLS_OF_ACTIONS: [(&str, &[&str]); 18] = [
+    ("AddLearner", &["MemberAdd"]),
+    ("Promote", &["MemberPromote"]),
+    ("MoveLeader", &["MoveLeader"]),
+    ("RemoveMember", &["MemberRemove"]),
+    ("PassLeadership", &["MoveLeader"]),
+    ("RemoveOther", &["MemberRemove"]),
+    ("UpdatePeerUrl", &["MemberUpdate"]),
+    ("RestartPod", &["DELETE pods", "POST pods/eviction"]),
+    ("UpdateImage", &["PATCH pods"]),
+    ("WakeKubelet", &["PATCH pods"]),
+    ("GrowVolume", &["PATCH persistentvolumeclaims"]),
+    ("KeepVolume", &["PATCH persistentvolumes", "PATCH persistentvolumeclaims"]),
+    ("DisarmAlarm", &["Alarm"]),
+    ("Defragment", &["Defragment"]),
+    ("DisarmSpaceAlarm", &["Alarm"]),
+    ("EnableDowngrade", &["Downgrade"]),
+    ("CancelDowngrade", &["Downgrade"]),
+    ("DeleteClaim", &["DELETE persistentvolumeclaims"]),
+];
+
+struct Logged {
+    previous: Option<Planned>,
+    pending: VecDeque<Planned>,
+}
+
+/// The fields of one `planned` event.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Planned {
+    /// The name of the EtcdCluster.
+    pub cluster: String,
+    pub rule: Option<String>,
+    pub action: Option<String>,
+    pub waiting: Option<String>,
+}
+
+/// The plans of the interval between two observations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plans {
+    /// The last plan before the interval, which the operator may still have been carrying out.
+    pub previous: Option<Planned>,
+    /// The plans made in the interval, oldest first.
+    pub new: Vec<Planned>,
+}
+
+impl Plans {
+    /// The plans whose action makes this call, oldest first.
+    #[must_use]
+    pub fn that_make(&self, call: &str) -> Vec<&Planned> {
+        let new: Vec<_> = self.new.iter().filter(|plan| plan.makes(call)).collect();
+        if !new.is_empty() {
+            return new;
+        }
+        self.previous.iter().filter(|plan| plan.makes(call)).collect()
+    }
+
+    /// The plans that the operator followed during the interval.
+    #[must_use]
+    pub fn in_effect(&self) -> &[Planned] {
+        if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
+    }
+}
+
+impl Planned {
+    fn makes(&self, call: &str) -> bool {
+        let mut rows = CALLS_OF_ACTIONS.iter();
+        rows.any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
+    }
+}
+
+/// Takes the plans that the operator has logged on this thread since the last call.
+#[must_use]
+pub fn take_plans() -> Plans {
+    LOGGED.with_borrow_mut(|logged| {
+        let new: Vec<Planned> = logged.pending.drain(..).collect();
+        let previous = match new.last() {
+            Some(last) => logged.previous.replace(last.clone()),
+            None => logged.previous.clone(),
+        };
+        Plans { previous, new }
+    })
+}
+
+/// Recognizes the `planned` event by its fields.
+pub(super) fn is_planned(metadata: &Metadata<'_>) -> bool {
+    ["rule", "action", "waiting"].iter().all(|name| metadata.fields().field(name).is_some())
+}
+
+pub(super) fn record(event: &Event<'_>) {
+    let mut planned = Planned::default();
+    event.record(&mut planned);
+    LOGGED.with_borrow_mut(|logged| {
+        if logged.pending.len() == MAX_PENDING {
+            logged.pending.pop_front();
+        }
+        logged.pending.push_back(planned);
+    });
+}
+
+impl Visit for Planned {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        match field.name() {
+            "cluster" => value.clone_into(&mut self.cluster),
+            "rule" => self.rule = Some(value.to_owned()),
+            "action" => self.action = Some(value.to_owned()),
+            "waiting" => self.waiting = Some(value.to_owned()),
+            _ => {}
+        }
+    }
+
+    /// Skips the message and the whole plan, which is expensive to format.
+    fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
+}
+
+#[cfg(test)]
+impl Planned {
+    /// A plan for the cluster `demo` that takes an action.
+    pub(crate) fn acting(rule: &str, action: &str) -> Self {
+        let (rule, action) = (Some(rule.to_owned()), Some(action.to_owned()));
+        Self { cluster: "demo".to_owned(), rule, action, waiting: None }
+    }
+
+    /// A plan for the cluster `demo` that waits.
+    pub(crate) fn waiting(rule: &str, reason: &str) -> Self {
+        Self { action: None, waiting: Some(reason.to_owned()), ..Self::acting(rule, "") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use operator::plan::Action;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+    use crate::overheard::{heard, layer};
+
+    #[test]
+    fn every_action_of_the_operator_has_its_calls() {
+        assert_eq!(CALLS_OF_ACTIONS.map(|(action, _)| action), Action::NAMES);
+    }
+
+    #[test]
+    fn a_logged_plan_is_taken_once_and_is_not_an_error() {
+        let subscriber = tracing_subscriber::registry().with(layer());
+        tracing::subscriber::with_default(subscriber, || {
+            let (rule, action, waiting) = (Some("add members"), Some("AddLearner"), None::<&str>);
+            tracing::debug!(target: "operator::x", cluster = "demo", rule, action, waiting, "planned");
+            tracing::debug!(target: "operator::x", cluster = "demo", action, "not now");
+        });
+        let plan = Planned::acting("add members", "AddLearner");
+        assert_eq!(take_plans(), Plans { previous: None, new: vec![plan.clone()] });
+        assert_eq!(take_plans(), Plans { previous: Some(plan), new: Vec::new() });
+        assert_eq!(heard(), [""; 0]);
+    }
+
+    #[test]
+    fn a_call_is_attributed_to_the_plan_whose_action_makes_it() {
+        let (add, promote) = (Planned::acting("a", "AddLearner"), Planned::acting("b", "Promote"));
+        let new = vec![promote.clone(), Planned::waiting("c", "LearnerStarting")];
+        let plans = Plans { previous: Some(add.clone()), new };
+        assert_eq!(plans.that_make("MemberPromote"), [&promote]);
+        assert_eq!(plans.that_make("MemberAdd"), [&add]);
+        assert!(plans.that_make("MemberRemove").is_empty());
+    }
+}

@@ -1,0 +1,70 @@
+//! The operator's writes, each with the planner rule behind it.
+
+use std::fmt::Write;
+
+use super::{chronicle::Chronicle, escape, seconds};
+use crate::{overheard::Plans, run::ClusterSnapshot};
+
+/// The last writes, which are not folded.
+const OPEN: usize = 15;
+
+/// The writes of a snapshot with their counts. Lease renewals and events do not change the cluster.
+pub(super) fn of(snapshot: &ClusterSnapshot) -> impl Iterator<Item = (&str, u64)> {
+    let writes = snapshot.writes.iter().map(|(call, count)| (call.as_str(), *count));
+    writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
+}
+
+/// Names the rule behind a call, or returns `None` if no plan was captured.
+///
+/// A call that carries out an action belongs to that action's rule. Any other write, such as one of
+/// the status, is listed with the rules that the operator followed since the previous observation.
+pub(super) fn rule_behind(call: &str, plans: &Plans) -> Option<String> {
+    let acting = plans.that_make(call).into_iter();
+    let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
+    if let Some(rules) = joined(acting.map(|(rule, action)| format!("{rule} ({action})"))) {
+        return Some(rules);
+    }
+    let in_effect = plans.in_effect();
+    match joined(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
+        Some(rules) => Some(format!("during: {rules}")),
+        None => (!in_effect.is_empty()).then(|| "no rule was active".to_owned()),
+    }
+}
+
+fn joined(names: impl Iterator<Item = String>) -> Option<String> {
+    let mut names: Vec<String> = names.collect();
+    names.dedup();
+    (!names.is_empty()).then(|| names.join("; "))
+}
+
+/// The table of writes; empty if no plan was captured, as with an operator in another process.
+pub(super) fn table(chronicle: &Chronicle) -> String {
+    let (mut rows, mut has_plans) = (Vec::new(), false);
+    for snapshot in chronicle.snapshots() {
+        for (call, count) in of(snapshot) {
+            let rule = rule_behind(call, &snapshot.plans);
+            has_plans |= rule.is_some();
+            rows.push(format!(
+                "<tr><td>{}</td><td>{count} × {}</td><td>{}</td></tr>\n",
+                seconds(snapshot.at),
+                escape(call),
+                escape(&rule.unwrap_or_default()),
+            ));
+        }
+    }
+    if !has_plans {
+        return String::new();
+    }
+    let mut html = String::from("<h2>Operator writes and their planner rules</h2>\n");
+    let (earlier, last) = rows.split_at(rows.len().saturating_sub(OPEN));
+    if !earlier.is_empty() {
+        // Writing to a String cannot fail.
+        let _ = writeln!(
+            html,
+            "<details>\n<summary>{} earlier rows</summary>\n<table>\n{}</table>\n</details>",
+            earlier.len(),
+            earlier.concat(),
+        );
+    }
+    html + "<table>\n" + &last.concat() + "</table>\n"
+}
