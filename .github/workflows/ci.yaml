@@ -29,6 +29,50 @@ jobs:
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends prometheus
       - run: .ci/run
 
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo build --locked --release --workspace --bin scenarios
+        env: {BUILD_COMMIT: "${{ github.sha }}"}
+      - uses: actions/upload-artifact@v4
+        with: {name: program, path: target/release/scenarios, retention-days: 7, overwrite: true}
+
+  scenarios:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      matrix:
+        shard: [1, 2, 3, 4]
+      fail-fast: false
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: {name: program, path: bin}
+      - run: chmod +x bin/scenarios
+      - uses: ./.github/actions/scenarios
+        with:
+          program: bin/scenarios
+          shard: ${{ matrix.shard }}/4
+          for: 5m
+          shrink: false
+
+  merge:
+    needs: [build, scenarios]
+    if: ${{ !cancelled() && needs.build.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: {name: program, path: bin}
+      - run: chmod +x bin/scenarios
+      - uses: ./.github/actions/merge
+        with: {program: bin/scenarios}
+
   oldest-rust:
     runs-on: ubuntu-24.04
     steps:

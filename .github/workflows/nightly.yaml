@@ -5,28 +5,56 @@ on:
 permissions: {contents: read}
 
 jobs:
-  fuzz:
+  build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 350
+    timeout-minutes: 120
+    outputs:
+      seed: ${{ steps.seed.outputs.seed }}
     steps:
       - uses: actions/checkout@v4
       - uses: Swatinem/rust-cache@v2
       - run: rustup component add llvm-tools
       - run: scenarios/campaign/build
         env: {BUILD_COMMIT: "${{ github.sha }}"}
-      - run: >
-          target/guided/scenarios fuzz --seed $(( $(date +%s) / 86400 * 20000 )) --seeds 20000
-          --for 3h --jobs 4 --keep-going --html --out found --junit report.xml
-      - if: ${{ !cancelled() }}
-        uses: ./.github/actions/scenarios
-        with: {program: target/guided/scenarios, for: 1m}
-      - if: always()
-        uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v4
+        with: {name: program, path: target/guided/scenarios, retention-days: 7, overwrite: true}
+      # Chosen once, because all shards need the same first seed even if they start on different days.
+      - id: seed
+        run: echo "seed=$(( $(date +%s) / 86400 * 1000000 ))" >>"$GITHUB_OUTPUT"
+
+  fuzz:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      matrix:
+        shard: [1, 2, 3, 4]
+      fail-fast: false
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: {name: program, path: bin}
+      - run: chmod +x bin/scenarios
+      - uses: ./.github/actions/scenarios
         with:
-          name: found
-          path: |
-            found
-            report.xml
+          program: bin/scenarios
+          shard: ${{ matrix.shard }}/4
+          for: 45m
+          seed: ${{ needs.build.outputs.seed }}
+          shrink: false
+
+  merge:
+    needs: [build, fuzz]
+    if: ${{ !cancelled() && needs.build.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: {name: program, path: bin}
+      - run: chmod +x bin/scenarios
+      - uses: ./.github/actions/merge
+        with: {program: bin/scenarios, require-coverage: true}
 
   advisories:
     runs-on: ubuntu-24.04

@@ -1,42 +1,92 @@
-# A campaign of 20 000 seeds, spread over a cluster: each pod of this Job runs its share of them. The image is that of the
+# A campaign in four shards, and a second Job that merges their results into one report. The image is that of the
 # Dockerfile beside this file.
 #
 #   kubectl apply -f scenarios/campaign/job.yaml
-#   kubectl wait job/campaign --for=condition=complete --timeout=2h
-#   kubectl logs -l batch.kubernetes.io/job-name=campaign --tail=-1 --prefix
+#   kubectl logs -f job/campaign-merge --pod-running-timeout=10m
 #
-# A share that fails is not tried again: it would fail the same way. Its log ends with the smallest
-# scenario that fails, and the line that runs it anywhere.
+# The Job `campaign-merge` carries the verdict. Its log has the report, and the smallest scenario of each cause. The
+# volume keeps each shard's results and, in `merged`, the JSON, Markdown, JUnit and HTML reports: `kubectl cp` them from
+# any pod that mounts the claim. Run `kubectl delete -f` on this file before the next campaign; that deletes the results.
+#
+# To count the causes of saved scenarios that are marked `known to fail` as known, create this first:
+#
+#   kubectl create configmap campaign-known --from-file=report/found
+#
+# The claim is ReadWriteOnce, so all pods run on one node. To spread them over nodes, make it ReadWriteMany, name a
+# StorageClass that supports that, and remove `affinity` from both Jobs.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: campaign
+data:
+  SEED: "1"
+  SEEDS: "20000"
+  # A shard starts no seed after this time.
+  FOR: 1h
+  # The same as `completions` of the Job `campaign`.
+  SHARDS: "4"
+  # After this many seconds the merge reports the shards that have not ended as missing or incomplete.
+  WAIT_SECONDS: "7200"
+  # More options of `scenarios fuzz` and `scenarios merge`, such as --planted=BUG and --require-coverage.
+  FUZZ_OPTIONS: ""
+  MERGE_OPTIONS: ""
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: campaign
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests: { storage: 1Gi }
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: campaign
 spec:
   completionMode: Indexed
-  completions: 20
-  parallelism: 20
+  completions: 4
+  parallelism: 4
+  # A shard that crashes would crash again. Only one that was evicted starts over.
   backoffLimitPerIndex: 0
-  maxFailedIndexes: 20
+  podFailurePolicy:
+    rules:
+      - action: Ignore
+        onPodConditions: [{ type: DisruptionTarget, status: "True" }]
   template:
+    metadata:
+      labels: { app.kubernetes.io/name: campaign }
     spec:
       restartPolicy: Never
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app.kubernetes.io/name: campaign }
       containers:
         - name: scenarios
           image: scenarios:dev
           imagePullPolicy: IfNotPresent
-          env:
-            - { name: SEED, value: "1" }
-            - { name: SEEDS, value: "20000" }
-            # The same as `completions`.
-            - { name: SHARES, value: "20" }
+          envFrom:
+            - configMapRef: { name: campaign }
+          workingDir: /results
           command: [/bin/sh, -c]
+          # The merge judges the result, so a shard that has found failures still completes.
           args:
             - |
-              scenarios fuzz --seed "$SEED" --seeds "$SEEDS" \
-                --shard "$((JOB_COMPLETION_INDEX + 1))/$SHARES" --keep-going --out /tmp/found
+              shard=$((JOB_COMPLETION_INDEX + 1))
+              rm -rf "shards/$shard"
+              scenarios fuzz --seed "$SEED" --seeds "$SEEDS" --for "$FOR" --shard "$shard/$SHARDS" \
+                --keep-going --no-shrink --out "shards/$shard" $FUZZ_OPTIONS
               code=$?
-              cat /tmp/found/*.scenario 2>/dev/null
-              exit $code
+              mkdir -p "shards/$shard" && echo "$code" >"shards/$shard/exit-code"
           resources:
             requests: { cpu: "1", memory: 512Mi }
             limits: { memory: 2Gi }
@@ -45,7 +95,82 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           volumeMounts:
-            - { name: found, mountPath: /tmp }
+            - { name: results, mountPath: /results }
+            - { name: tmp, mountPath: /tmp }
       volumes:
-        - name: found
+        - name: results
+          persistentVolumeClaim: { claimName: campaign }
+        - name: tmp
+          emptyDir: {}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: campaign-merge
+spec:
+  backoffLimit: 0
+  podFailurePolicy:
+    rules:
+      - action: Ignore
+        onPodConditions: [{ type: DisruptionTarget, status: "True" }]
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: campaign }
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app.kubernetes.io/name: campaign }
+      containers:
+        - name: scenarios
+          image: scenarios:dev
+          imagePullPolicy: IfNotPresent
+          envFrom:
+            - configMapRef: { name: campaign }
+          workingDir: /results
+          command: [/bin/sh, -c]
+          args:
+            - |
+              echo "waiting for $SHARDS shards, for $WAIT_SECONDS s at most"
+              waited=0
+              while [ "$(ls shards/*/exit-code 2>/dev/null | wc -l)" -lt "$SHARDS" ] && [ "$waited" -lt "$WAIT_SECONDS" ]; do
+                sleep 5
+                waited=$((waited + 5))
+              done
+              mkdir -p merged/found
+              for file in /known/*.scenario; do
+                if [ -f "$file" ]; then cat "$file" >"merged/found/${file##*/}"; fi
+              done
+              scenarios merge shards --out merged $MERGE_OPTIONS
+              code=$?
+              for file in merged/found/*.scenario; do
+                if [ -f "$file" ] && ! cmp -s "$file" "/known/${file##*/}"; then tail -v -n +1 "$file"; fi
+              done
+              exit $code
+          resources:
+            # It sleeps while the shards run, and must not take a core from them.
+            requests: { cpu: 100m, memory: 512Mi }
+            limits: { memory: 2Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: results, mountPath: /results }
+            - { name: known, mountPath: /known, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - name: results
+          persistentVolumeClaim: { claimName: campaign }
+        - name: known
+          configMap: { name: campaign-known, optional: true }
+        - name: tmp
           emptyDir: {}

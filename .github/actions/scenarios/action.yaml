@@ -16,6 +16,9 @@ inputs:
   seed:
     description: The first seed of the new stories.
     default: ${{ github.run_number }}00000
+  shrink:
+    description: Whether to shrink failing scenarios. Set it to false when the `merge` action follows.
+    default: "true"
   out:
     description: Folder for the summary, the reports and what fails. What is in its `found` is tried first.
     default: report
@@ -33,15 +36,19 @@ runs:
         SHARD: ${{ inputs.shard }}
         FOR: ${{ inputs.for }}
         SEED: ${{ inputs.seed }}
+        SHRINK: ${{ inputs.shrink }}
         OUT: ${{ inputs.out }}
       # With exec, the signal of a job that is cancelled reaches the program.
       run: |
         echo "share=${SHARD/\//-of-}" >>"$GITHUB_OUTPUT"
         read -ra names <<<"${SCENARIOS//$'\n'/ }"
+        options=(--out "$OUT")
+        if [ "$SHRINK" = false ]; then options+=(--no-shrink); fi
         exec "$PROGRAM" ci --color always --jobs "$(nproc)" --shard "$SHARD" --for "$FOR" --seed "$SEED" \
-          --out "$OUT" -- "${names[@]}"
+          "${options[@]}" -- "${names[@]}"
     - if: always()
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}-${{ steps.ci.outputs.share }}
         path: ${{ inputs.out }}
+        overwrite: true

@@ -1,0 +1,40 @@
+name: Merge scenarios
+description: Joins the results that the shards of the `scenarios` action uploaded into one report (`scenarios merge`).
+inputs:
+  program:
+    description: The program `scenarios`, the same build that ran the shards.
+    default: scenarios
+  shards:
+    description: The `artifact` input of the shards.
+    default: scenarios
+  require-coverage:
+    description: Whether to fail if no shard reached a planner rule, an action or a waiting reason.
+    default: "false"
+  out:
+    description: Folder for the reports and the smallest scenario of each cause.
+    default: merged
+  artifact:
+    description: Name under which that folder is uploaded.
+    default: merged
+runs:
+  using: composite
+  steps:
+    - uses: actions/download-artifact@v4
+      with:
+        pattern: ${{ inputs.shards }}-*-of-*
+        path: ${{ runner.temp }}/shards
+    - shell: bash
+      env:
+        PROGRAM: ${{ inputs.program }}
+        REQUIRE_COVERAGE: ${{ inputs.require-coverage }}
+        OUT: ${{ inputs.out }}
+      run: |
+        options=(--color always --out "$OUT")
+        if [ "$REQUIRE_COVERAGE" = true ]; then options+=(--require-coverage); fi
+        exec "$PROGRAM" merge "${options[@]}" "$RUNNER_TEMP/shards"
+    - if: always()
+      uses: actions/upload-artifact@v4
+      with:
+        name: ${{ inputs.artifact }}
+        path: ${{ inputs.out }}
+        overwrite: true
