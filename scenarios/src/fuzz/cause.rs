@@ -82,7 +82,7 @@ fn masked(message: &str) -> String {
     words.join(" ")
 }
 
-/// What the events of a run say about the cause, should the run fail.
+/// The data from the events of a run that [`Cause::of`] needs.
 #[derive(Debug, Default)]
 pub(super) struct Clues {
     cluster: String,

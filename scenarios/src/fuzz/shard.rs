@@ -89,7 +89,7 @@ impl Suite {
     }
 }
 
-/// What a merged report has in addition to the report of one campaign.
+/// The parts of a merged report that the report of a single campaign lacks.
 #[derive(Debug, Default)]
 pub struct Merged {
     /// The number of shards whose results were joined.

@@ -14,7 +14,7 @@ use crate::{
 
 impl Campaign<'_> {
     /// Runs every file that is known to fail, whatever the shard, and records its cause. Returns a
-    /// failure for each file of this shard that passes now.
+    /// failure for each file of this shard that no longer fails.
     pub(super) fn learn_known_causes(&mut self) -> Result<Vec<Answer>, CommandFailed> {
         let tasks = self.remembered.known.iter().map(|file| file.task.clone());
         let mut answers = Vec::new();
@@ -26,11 +26,12 @@ impl Campaign<'_> {
             .run(tasks, || stop_signal::received().is_some(), collect)
             .map_err(no_process)?;
         answers.sort_by_key(|answer| answer.tag);
-        let (shard, mut passing) = (self.options.shard, Vec::new());
+        let (shard, mut failures) = (self.options.shard, Vec::new());
         for answer in answers {
             let saved = &self.remembered.known[answer.tag];
             let (file, note) = (saved.path.display().to_string(), saved.note.clone());
-            if !answer.attempt.passed() {
+            // A verdict that is neither a pass nor a definite failure must not excuse other runs.
+            if Verdict::FAILED.contains(&answer.attempt.verdict()) {
                 eprintln!("{file}: fails as is known: {note}");
                 self.add_known(KnownCause {
                     cause: answer.attempt.cause,
@@ -40,14 +41,20 @@ impl Campaign<'_> {
                 });
                 continue;
             }
-            eprintln!("{file}: passes, so it marks no cause as known");
+            eprintln!(
+                "{file}: marks no cause as known: its verdict is {}",
+                answer.attempt.verdict()
+            );
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && answer.tag as u64 % shard.of == shard.index {
-                passing
-                    .push(Answer { attempt: passes_now(answer.attempt, &file, &note), ..answer });
+                let attempt = match answer.attempt.passed() {
+                    true => passes_now(answer.attempt, &file, &note),
+                    false => answer.attempt,
+                };
+                failures.push(Answer { attempt, ..answer });
             }
         }
-        Ok(passing)
+        Ok(failures)
     }
 
     /// Adds a known cause, or its seeds if another file or shard has the same cause.

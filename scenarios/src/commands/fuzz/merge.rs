@@ -39,7 +39,7 @@ pub(in crate::commands) fn merge(options: &Merge) -> Result<Verdict, CommandFail
     // If this fails, a signal ends the merge at once, and the shards' results are still there.
     let _ = stop_signal::listen();
     let mut campaign = Campaign::begin(&fuzz, Role::Merge(merged))?;
-    // The shards report the files that pass now, so the merge needs only the causes.
+    // The shards report the files that no longer fail, so the merge needs only the causes.
     campaign.learn_known_causes()?;
     campaign.join(results);
     campaign.save_examples()?;
