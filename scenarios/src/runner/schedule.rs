@@ -282,6 +282,16 @@ mod tests {
     }
 
     #[test]
+    fn a_postponed_fault_is_due_once_at_the_next_observation() {
+        let mut schedule = FaultSchedule::default();
+        schedule.postpone(paused(1));
+        schedule.postpone(paused(1));
+        assert_eq!((schedule.next(), schedule.announced().len()), (None, 1));
+        assert_eq!(schedule.take_due(seconds(0), None), [paused(1)]);
+        assert!(schedule.announced().is_empty());
+    }
+
+    #[test]
     fn a_fault_repeats_so_many_times_or_for_ever() {
         for (times, expected) in [(Some(3), &[1, 2, 3][..]), (None, &[1, 2, 3, 4, 5])] {
             let mut schedule = FaultSchedule::default();

@@ -57,6 +57,27 @@ pub(super) fn check_real_time(
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+    use crate::scenario::parse;
+
+    #[test]
+    fn the_heading_reaches_the_simulator() {
+        let text = "cluster demo: size 1, version 3.6.16\nthere are 6 worker nodes\n\
+            worker nodes have the taint dedicated=etcd:NoSchedule\nnode clocks are off by up to 5s\n\
+            Kubernetes is 10 times slower\nDNS answers are cached for 30s\npackets take up to 10ms\n\
+            step \"a\"\ncreate the cluster";
+        let surroundings = parse(text).expect("a scenario").surroundings;
+        let WorldOptions { nodes, timings, workers, .. } = world_options(&surroundings, Seed(1));
+        let seconds = SignedDuration::from_secs;
+        assert_eq!((nodes, workers), (6, Workers { tainted: true, clock_skew: seconds(5) }));
+        assert_eq!((timings.mount.least, timings.dns_cache), (seconds(3), seconds(30)));
+        assert_eq!(latency(&surroundings.environment).max.as_millis(), 10);
+    }
+
+    #[test]
+    fn an_empty_heading_keeps_the_defaults_of_the_simulator() {
+        let options = world_options(&Surroundings::default(), Seed(1));
+        assert_eq!(format!("{options:?}"), format!("{:?}", WorldOptions::new(Seed(1))));
+    }
 
     #[test]
     fn a_world_in_real_time_names_the_setting_that_it_lacks() {

@@ -15,7 +15,8 @@ pub(crate) fn draw(seed: Seed) -> Environment {
         |dimension, millis: &[u64]| vary(seed, dimension, millis).and_then(Span::from_millis);
     let default = Environment::default();
     Environment {
-        kubernetes_slowdown: vary(seed, "timings", &[2, 3, 5, 10, 20, 50])
+        // Large factors are rare, because they make a run several times as expensive.
+        kubernetes_slowdown: vary(seed, "timings", &[2, 2, 3, 3, 5, 5, 10, 20, 50])
             .unwrap_or(default.kubernetes_slowdown),
         dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
         latency: span("latency", &[2, 5, 10, 25]),

@@ -126,7 +126,9 @@ mod tests {
             .filter(|fault| kinds.insert((fault.kind(), fault.row().words, fault.target())))
         {
             let text = format!(
-                "cluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster\n{fault}"
+                "cluster demo: size 1, version 3.6.16\n\
+                 traffic: 1 puts and 1 reads per second over 8 keys\n\
+                 step \"a\"\ncreate the cluster\n{fault}"
             );
             let read = parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
             let Instruction::Do(Action::Strike(read)) = &read.steps[0].instructions[1] else {
