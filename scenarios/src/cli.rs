@@ -17,7 +17,7 @@ pub use self::{
     any_operator::{AnyOperator, Card, TryAdapter},
     life::{Compare, Soak},
     run::Run,
-    search::{Ci, Fuzz, Merge, Planted, Shard, Shrink, Sweep},
+    search::{Ci, Fuzz, GeneratorKind, Merge, Planted, Shard, Shrink, Sweep},
 };
 pub use crate::run::WorldKind;
 
@@ -48,6 +48,7 @@ Exit codes:
    2  liveness: something expected did not come true in time, or did not last
    3  crash: the operator, the world or the run itself ended unexpectedly
    4  nondeterminism: the same seed gave different runs
+   5  undecided: nothing failed, but a check could not reach a decision
   64  bad input: the command line or a scenario file cannot be understood, or names what is not there
 
 With RUST_LOG=info (or debug, or operator=debug) the operator's logs go to standard error.";

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, str::FromStr};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::{planted::Plant, scenario::Span};
 
@@ -40,6 +40,9 @@ pub struct Fuzz {
     /// Time on the wall to make a failing scenario smaller.
     #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_for: Span,
+    /// How seeds become scenarios. The default is `mixed`, or `scripted` with --planted.
+    #[arg(long, value_enum)]
+    pub generator: Option<GeneratorKind>,
     /// Only faults with this in their name; may be given several times.
     #[arg(long, value_name = "WORDS")]
     pub only: Vec<String>,
@@ -85,6 +88,17 @@ impl Fuzz {
     pub fn wanted(&self) -> Option<u64> {
         self.seeds.or(self.lasting.is_none().then_some(100))
     }
+}
+
+/// How a seed becomes a scenario.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum GeneratorKind {
+    /// Unscripted for three seeds in four, and scripted for the others.
+    Mixed,
+    /// Random edits of any field, annotations and faults that overlap, in a random environment.
+    Unscripted,
+    /// One of eighteen scripts, with random faults and exact expectations.
+    Scripted,
 }
 
 /// A share: the `index`th (from 0) of so many.

@@ -162,7 +162,8 @@ impl Good {
     fn shows(&mut self, plant: &'static Plant, run: u64) -> Option<Shown> {
         let (scenario, seed) = (self.scenario(run), seed(run));
         let failed = attempt_with(&scenario, seed, Some(plant));
-        let bad = !failed.passed() && self.passes(run, &scenario);
+        let has_failed = Verdict::FAILED.contains(&failed.verdict());
+        let bad = has_failed && self.passes(run, &scenario);
         bad.then_some(Shown { scenario, seed, failed })
     }
 

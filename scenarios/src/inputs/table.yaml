@@ -3,7 +3,7 @@
 
 # By path below `spec`. A row that has rows below it is a group: its rules apply to all of them.
 fields:
-  size: {valid: [3, 3, 3, 1, 1, 5, 2, 0], invalid: [12], odds: 1, required: true}
+  size: {valid: [3, 3, 3, 3, 3, 3, 3, 1, 1, 1, 1, 5, 5, 2, 0], invalid: [12], odds: 1, required: true}
   version:
     valid: ["3.5.21", "3.5.26", "3.6.16", "3.6.17", "3.7.1"]
     invalid: ["3.4.30", "latest"]
@@ -40,7 +40,7 @@ fields:
   options.maxRequestBytes: {valid: [2097152, 10485760]}
   options.maxTxnOps: {valid: [256, 1024]}
   options.quotaBackendBytes: {valid: [134217728, 201326592]}
-  options.snapshotCount: {valid: [50, 5000], odds: 0.1}
+  options.snapshotCount: {valid: [100, 5000], invalid: [50], odds: 0.1}
 
   maintenance: {valid: [{}], odds: 0.3, latent: true}
   maintenance.windows:
@@ -177,10 +177,10 @@ fields:
     odds: 0.002
     permanent: true
 
-  # Only clusters without TLS can be joined.
+  # Only clusters without TLS can be joined, and only with their own quota.
   bootstrap.join.endpoints:
     valid: [["http://elsewhere.default.svc.cluster.local:2379"]]
-    excludes: [tls]
+    excludes: [tls, options.quotaBackendBytes]
     prepare: [external-etcd]
     when: first-creation
     odds: 0.1
@@ -269,7 +269,7 @@ prerequisites:
   external-etcd: [an etcd cluster of 1 runs already, an etcd cluster of 3 runs already]
   issuer: [install cert-manager with a CA issuer]
   server-certificate:
-    - 'apply {apiVersion: cert-manager.io/v1, kind: Certificate, metadata: {name: server-certificate}, spec: {secretName: server-certificate, issuerRef: {name: company, kind: Issuer}, usages: [server auth], dnsNames: [demo-client.default.svc, "*.demo.default.svc.cluster.local", demo-beside-client.default.svc, "*.demo-beside.default.svc.cluster.local"]}}'
+    - 'apply {apiVersion: cert-manager.io/v1, kind: Certificate, metadata: {name: server-certificate}, spec: {secretName: server-certificate, issuerRef: {name: company, kind: Issuer}, usages: [server auth], dnsNames: [demo-client.default.svc, demo-client.default.svc.cluster.local, "*.demo.default.svc.cluster.local", demo-beside-client.default.svc, "*.demo-beside.default.svc.cluster.local"]}}'
   priority-class:
     - 'apply {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: databases}, value: 1000}'
   service-account:

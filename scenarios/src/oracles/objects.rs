@@ -12,9 +12,15 @@ pub(crate) struct Settings(BTreeMap<String, String>);
 const BOOKKEEPING: [&str; 3] =
     ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
 
-/// Fields that Kubernetes assigns.
-const ASSIGNED: [&str; 5] =
-    ["clusterIP", "clusterIPs", "nodePort", "nodeName", "healthCheckNodePort"];
+/// Fields that Kubernetes assigns, or does not allow to change.
+const ASSIGNED: [&str; 6] = [
+    "clusterIP",
+    "clusterIPs",
+    "nodePort",
+    "nodeName",
+    "healthCheckNodePort",
+    "volumeClaimTemplates",
+];
 
 /// Lines of a member's configuration file that depend on its ID, or on how it joined.
 const MEMBER_IDENTITY: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];

@@ -1,15 +1,20 @@
 //! Holds the operator to the spec: it accepts a valid one, and it upgrades only when maintenance is allowed.
 
+use std::time::Duration;
+
 use chaos::{Observation, Violation, observation::Resource};
 use operator::identity::RESTORE_ANNOTATION;
 use serde_json::Value;
 
 use crate::inputs::{TABLE, Validity};
 
-const ACCEPTED: &str = "a valid spec is never rejected";
+pub(crate) const VALID_SPEC_IS_ACCEPTED: &str = "a valid spec is never rejected";
 const WINDOW: &str = "an upgrade waits for the maintenance window";
 
 const INVALID_SPEC: &str = "InvalidSpec";
+
+/// A rejection may be about an earlier spec until the operator has had this long to reconcile.
+const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
 const REJECTED_FOR_STATE: [&str; 5] = [
@@ -23,16 +28,18 @@ const REJECTED_FOR_STATE: [&str; 5] = [
 /// The reason and message with which a condition of this EtcdCluster rejects its current spec.
 pub(crate) fn rejection(cluster: &Value) -> Option<(&str, &str)> {
     let conditions = cluster["status"]["conditions"].as_array()?.iter();
-    let current =
-        conditions.filter(|it| it["observedGeneration"] == cluster["metadata"]["generation"]);
+    let current = conditions.filter(|it| {
+        // Before a cluster has started, its conditions name no generation.
+        it.get("observedGeneration").is_none_or(|it| *it == cluster["metadata"]["generation"])
+    });
     let mut said = current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
     said.find(|(reason, _)| *reason == INVALID_SPEC || REJECTED_FOR_STATE.contains(reason))
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The UID and generation of the last spec that was looked up in the table after a rejection.
-    classified: Option<(String, i64)>,
+    /// The generation that is rejected, and since when with no fault active. `None` for the time once it was judged.
+    rejected: Option<(i64, Option<Duration>)>,
     /// The UID of the cluster, and the version that all its members ran while maintenance was not allowed.
     frozen_version: Option<(String, String)>,
     /// An older CRD has pruned fields, which the operator reports as `InvalidSpec`.
@@ -45,18 +52,34 @@ impl SpecOracle {
     }
 
     /// Judges an observation and the EtcdCluster as JSON.
-    pub(crate) fn judge(&mut self, look: &Observation, cluster: &Value) -> Option<Violation> {
+    pub(crate) fn judge(
+        &mut self,
+        look: &Observation,
+        cluster: &Value,
+        has_fault: bool,
+    ) -> Option<Violation> {
         let resource = look.resource.as_ref().filter(|_| !self.was_pruned)?;
         let broken = |invariant, evidence| Violation { invariant, at: look.at, evidence };
-        let rejected = self.rejects_valid_spec(resource, cluster).map(|it| broken(ACCEPTED, it));
+        let rejected = self
+            .rejects_valid_spec(look.at, resource.generation, cluster, has_fault)
+            .map(|it| broken(VALID_SPEC_IS_ACCEPTED, it));
         rejected.or(self.upgrades_early(look, resource, cluster).map(|it| broken(WINDOW, it)))
     }
 
-    fn rejects_valid_spec(&mut self, resource: &Resource, cluster: &Value) -> Option<String> {
-        let (_, message) = rejection(cluster).filter(|(reason, _)| *reason == INVALID_SPEC)?;
-        let generation = Some((resource.uid.clone(), resource.generation));
-        let is_new = std::mem::replace(&mut self.classified, generation) != self.classified;
-        (is_new && TABLE.validity(&cluster["spec"]) == Validity::Valid)
+    fn rejects_valid_spec(
+        &mut self,
+        now: Duration,
+        generation: i64,
+        cluster: &Value,
+        has_fault: bool,
+    ) -> Option<String> {
+        let invalid =
+            rejection(cluster).filter(|(reason, _)| *reason == INVALID_SPEC && !has_fault);
+        self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
+        let (_, message) = invalid?;
+        let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
+        since.take_if(|since| now >= *since + RECONCILE_TIMEOUT)?;
+        (TABLE.validity(&cluster["spec"]) == Validity::Valid)
             .then(|| format!("the operator rejects a valid spec: {message}"))
     }
 
@@ -122,10 +145,15 @@ mod tests {
                 "metadata": {"generation": generation}, "spec": {"size": size},
                 "status": {"conditions": [condition]},
             });
-            let found = SpecOracle::default().judge(&look("3.6.17", "3.6.17", false), &cluster);
-            found.map(|it| it.invariant)
+            let (mut oracle, mut look) = (SpecOracle::default(), look("3.6.17", "3.6.17", false));
+            assert_eq!(oracle.judge(&look, &cluster, false), None);
+            look.at += RECONCILE_TIMEOUT;
+            oracle.judge(&look, &cluster, false).map(|it| it.invariant)
         };
-        assert_eq!([broken(3, 1), broken(4, 1), broken(12, 1)], [Some(ACCEPTED), None, None]);
+        assert_eq!(
+            [broken(3, 1), broken(4, 1), broken(12, 1)],
+            [Some(VALID_SPEC_IS_ACCEPTED), None, None]
+        );
         assert_eq!(broken(3, 2), None, "the condition is about an earlier spec");
     }
 
@@ -138,7 +166,7 @@ mod tests {
                 look("3.6.17", "3.6.17", !is_approved),
             ];
             let mut oracle = SpecOracle::default();
-            looks.iter().find_map(|it| oracle.judge(it, &json!({}))).map(|it| it.invariant)
+            looks.iter().find_map(|it| oracle.judge(it, &json!({}), false)).map(|it| it.invariant)
         };
         assert_eq!([broken(false), broken(true)], [Some(WINDOW), None]);
     }

@@ -160,10 +160,7 @@ impl Run<'_> {
         if self.faults.prolong(&fault, victim.as_ref(), now) {
             return Ok(());
         }
-        self.count(&fault, victim.as_ref());
-        if self.scenario.unscripted {
-            self.before_fault(&fault).await;
-        }
+        self.allow_for(&fault).await;
         let cluster = &self.scenario.cluster;
         match self.user.inject(cluster, fault, victim.as_ref()).await {
             Err(WorldFailed::CannotDo { what, .. }) if self.leaves_out_what_cannot_be_done => {
@@ -185,6 +182,7 @@ impl Run<'_> {
             }
             done => done?,
         }
+        self.count(&fault, victim.as_ref());
         self.unjudged.push(fault.to_string());
         self.faults.began(fault, victim, now);
         Ok(())
@@ -224,6 +222,13 @@ impl Run<'_> {
         let about = if fault.lasts().is_some() { About::FaultBegins } else { About::Fault };
         let whom = victim.map(|victim| victim.pod.clone());
         self.mark(about, fault.to_string(), whom);
+    }
+
+    /// Tells the invariants and oracles what a fault is about to damage.
+    async fn allow_for(&mut self, fault: &Fault) {
+        if self.scenario.unscripted {
+            self.before_fault(fault).await;
+        }
         if fault.row().destroys_data {
             self.destroyed = Some(self.user.elapsed());
         }

@@ -45,9 +45,11 @@ async fn lacks(files: &dyn ObjectStore, manifest: &Path) -> Option<String> {
     let text = files.get(manifest).await.ok()?.bytes().await.ok()?;
     let named: Value = serde_json::from_slice(&text).ok()?;
     let (path, size) = (named["path"].as_str()?, named["size"].as_u64()?);
+    // `size` is that of the snapshot before it is compressed or encrypted.
+    let is_packed = named["compressed"] == true || named.get("recipients").is_some();
     match files.head(&Path::from(path)).await {
         Err(_) => Some(format!("names {path}, which is not there")),
-        Ok(found) if found.size != size => {
+        Ok(found) if found.size != size && !is_packed => {
             Some(format!("names {size} bytes, and there are {}", found.size))
         }
         Ok(_) => None,
@@ -71,6 +73,10 @@ mod tests {
         put("a/1.db", b"ab");
         assert_eq!(half_backups(&disk).len(), 1);
         put("a/1.db", b"abc");
+        assert_eq!(half_backups(&disk), []);
+        put("a/2.json", br#"{"path": "a/2.db.zst", "size": 3, "compressed": true}"#);
+        assert_eq!(half_backups(&disk).len(), 1);
+        put("a/2.db.zst", b"z");
         assert_eq!(half_backups(&disk), []);
     }
 }

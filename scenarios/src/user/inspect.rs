@@ -1,6 +1,7 @@
 //! What the oracles read besides observations: a cluster's Kubernetes objects, and the contents of the backup store.
 
 use bytes::Bytes;
+use chaos::{fault::Victim, observation::Pod};
 use futures::{FutureExt, TryStreamExt};
 use kube::api::ListParams;
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -38,6 +39,14 @@ impl User {
             }
         }
         Ok(Settings::of(&objects, name, uid))
+    }
+
+    /// Whether the pod is on a node, and its volume has a data directory that etcd can start on. Where volumes cannot be
+    /// inspected, only a member that answers counts.
+    pub(crate) fn has_data(&self, pod: &Pod) -> bool {
+        let victim = Victim { pod: pod.name.clone(), ..Victim::default() };
+        let mut disks = self.world.pods().into_iter().flat_map(|pods| pods.disks(&victim));
+        pod.member.is_some() || !pod.node.is_empty() && disks.any(|it| !it.contents().is_empty())
     }
 
     /// Every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.

@@ -239,7 +239,7 @@ impl World for Simulated {
 
     fn noticed(&self) -> Vec<Violation> {
         let bugs = overheard::heard().into_iter().map(|evidence| Violation {
-            invariant: "the operator reports no bug of its own",
+            invariant: overheard::LOGS_NO_ERROR,
             at: self.kubernetes.clock().elapsed(),
             evidence,
         });

@@ -58,6 +58,14 @@ pub(super) fn campaign(options: &Fuzz, role: Role) -> Result<Over, CommandFailed
 pub(super) fn kinds(only: &[String], without: &[String]) -> Result<Vec<Fault>, CommandFailed> {
     let mut all = Fault::kinds();
     all.retain(|kind| kind.row().is_drawn);
+    select_kinds(all, only, without)
+}
+
+fn select_kinds(
+    all: Vec<Fault>,
+    only: &[String],
+    without: &[String],
+) -> Result<Vec<Fault>, CommandFailed> {
     let known: Vec<String> = all.iter().map(Fault::kind).collect();
     for word in only.iter().chain(without) {
         if !known.iter().any(|kind| kind.contains(word.as_str())) {

@@ -172,6 +172,11 @@ impl Generator {
             Target::All,
         ];
         let target = targets.choose(&mut self.random).copied();
+        // Without a backup, nothing is left to test once all data is gone.
+        let loses_all = target == Some(Target::All) || self.spec.size() < 3;
+        if loses_all && !self.may_have_backup() && self.random.random_bool(0.7) {
+            return false;
+        }
         fault.zip(target).is_some_and(|(fault, target)| self.push_fault(fault.hitting(target)))
     }
 

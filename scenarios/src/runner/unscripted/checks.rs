@@ -111,16 +111,17 @@ impl Run<'_> {
     }
 
     fn dead_end(&self, look: &Observation, resource: &Resource) -> Option<Progress> {
-        let reason = degraded_reason(resource)?;
-        if SOURCE_REJECTED.contains(&reason) {
+        let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
+        let must_restore = oracles.is_restore_advised && !oracles.has_lost_backup;
+        if SOURCE_REJECTED.contains(&reason) && !must_restore {
             return Some(Progress::DeadEnd(format!(
                 "the source of its data is rejected ({reason})"
             )));
         }
-        let has_copy = look.pods.iter().any(|pod| pod.member.is_some() && !pod.volume_going);
-        (self.oracles.is_damaged && !has_copy && WITHOUT_QUORUM.contains(&reason)).then(|| {
-            Progress::DeadEnd("no member with a lasting copy of the data is left".to_owned())
-        })
+        let mut lasting = look.pods.iter().filter(|pod| !pod.volume_going);
+        let has_copy = lasting.any(|pod| self.user.has_data(pod)) || self.has_backup();
+        (oracles.is_damaged && !has_copy && WITHOUT_QUORUM.contains(&reason))
+            .then(|| Progress::DeadEnd("no volume and no backup has its data".to_owned()))
     }
 
     async fn converges(&mut self, expectation: &Expectation) -> Result<(), Stopped> {

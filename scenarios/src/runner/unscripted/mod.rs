@@ -48,6 +48,10 @@ pub(super) struct Oracles {
     lineage: Lineage,
     /// Whether a fault or the user has destroyed data since all members last agreed.
     is_damaged: bool,
+    /// Whether a fault has removed an object from the backup store.
+    has_lost_backup: bool,
+    /// Whether the last restore was one that a condition recommended, and not the user's own idea.
+    is_restore_advised: bool,
     /// The cluster has reached an end state that is correct, but in which the remaining expectations do not apply.
     is_finished: bool,
 }
@@ -69,7 +73,7 @@ impl Oracles {
         // Losses first: a request closes as soon as the ledger has seen its result.
         let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
         let mut violations: Vec<_> = losses.filter_map(|it| self.requests.judge(&it)).collect();
-        violations.extend(self.spec.judge(look, &self.object));
+        violations.extend(self.spec.judge(look, &self.object, has_fault));
         let is_running = |it: &Resource| {
             it.condition("Available") == Some(true) && !it.annotations.contains_key(PAUSED)
         };
@@ -217,7 +221,10 @@ impl Run<'_> {
             self.oracles.note_damage();
         }
         match row.damage {
-            Some(Damage::StoreObject) => self.oracles.requests.drop_floors(),
+            Some(Damage::StoreObject) => {
+                self.oracles.has_lost_backup = true;
+                self.oracles.requests.drop_floors();
+            }
             Some(Damage::Schema) => self.oracles.spec.note_pruned_fields(),
             _ => {}
         }

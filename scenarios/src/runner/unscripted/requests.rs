@@ -26,6 +26,9 @@ impl Run<'_> {
             USE_VOLUMES_ANNOTATION => Some((Kind::ReuseVolumes, self.retained_writes(&value))),
             _ => None,
         };
+        if key == RESTORE_ANNOTATION {
+            self.oracles.is_restore_advised = is_advised;
+        }
         if let Some((kind, floor)) = request {
             self.open_request(kind, value.clone(), floor).await;
         }
@@ -49,6 +52,7 @@ impl Run<'_> {
         }
         let object = self.patiently(async |user, cluster| user.cluster_object(&cluster.name).await);
         let object = object.await?.unwrap_or_default();
+        self.oracles.is_restore_advised = false;
         let restore = &object["spec"]["bootstrap"]["restore"];
         let is_named = restore["from"].as_str().is_some_and(|it| it != "latest");
         let floor = match &restore["to"] {
