@@ -1,6 +1,6 @@
 //! Kinds of damage that no operator can prevent or undo, and that checks have to allow for.
 
-/// What a fault damages, where that limits what can be expected afterwards.
+/// A kind of damage that limits what a scenario can expect afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
     /// An object in a backup store is missing, so a restore or a drill may fail.

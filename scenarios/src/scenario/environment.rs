@@ -6,7 +6,7 @@ use super::Span;
 
 const DEFAULT_NODES: u32 = 3;
 
-/// What the heading says about the infrastructure. The default is a fast, quiet cluster of three
+/// The infrastructure that the heading states. The default is a fast, quiet cluster of three
 /// nodes with one operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Environment {

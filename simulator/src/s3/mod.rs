@@ -42,7 +42,7 @@ pub trait Conditions: fmt::Debug + Send + Sync {
     /// How long the store takes before it handles a request with this HTTP method and path.
     fn delay(&self, method: &str, path: &str) -> Duration;
 
-    /// What is wrong with the store now.
+    /// The current fault of the store, if any.
     fn trouble(&self) -> Trouble;
 }
 
