@@ -104,6 +104,7 @@ pub(crate) struct Annotation {
 pub(crate) struct OtherAction {
     pub(crate) lines: Vec<String>,
     pub(crate) odds: f64,
+    /// Spec paths that must be set.
     pub(crate) needs: Vec<String>,
 }
 

@@ -16,7 +16,7 @@ fields:
 
   storage.size: {valid: [1Gi, 2Gi, 8Gi], invalid: ["0"], odds: 0.15, required: true}
   storage.retentionPolicy: {valid: [Retain, Delete], invalid: [Archive], odds: 0.2, required: true}
-  storage.storageClassName: {valid: [standard], latent: true}
+  storage.storageClassName: {valid: [standard, standard, fast], prepare: [storage-class], latent: true}
   storage.metadata.labels: {valid: [{cost-center: "42"}, {cost-center: "7"}], latent: true}
   storage.metadata.annotations:
     valid: [{example.org/owner: platform}]
@@ -30,12 +30,12 @@ fields:
   options.heartbeatIntervalMs: {valid: [50, 150], invalid: [5000]}
   options.flags:
     valid:
-      - {warning-apply-duration: 200ms}
+      - {warning-apply-duration: 200ms, corrupt-check-time: 2m}
       - {corrupt-check-time: 30s}
       - {compact-hash-check-time: 20s, snapshot-catchup-entries: "10"}
       - {watch-progress-notify-interval: 5s, tls-min-version: TLS1.3}
     invalid: [{initial-cluster-state: new}, {no-such-flag: "1"}]
-    odds: 0.15
+    odds: 0.25
   options.logLevel: {valid: [debug, warn], invalid: [verbose]}
   options.maxRequestBytes: {valid: [2097152, 10485760]}
   options.maxTxnOps: {valid: [256, 1024]}
@@ -272,6 +272,8 @@ prerequisites:
     - 'apply {apiVersion: cert-manager.io/v1, kind: Certificate, metadata: {name: server-certificate}, spec: {secretName: server-certificate, issuerRef: {name: company, kind: Issuer}, usages: [server auth], dnsNames: [demo-client.default.svc, demo-client.default.svc.cluster.local, "*.demo.default.svc.cluster.local", demo-beside-client.default.svc, "*.demo-beside.default.svc.cluster.local"]}}'
   priority-class:
     - 'apply {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: databases}, value: 1000}'
+  storage-class:
+    - 'apply {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: fast}, provisioner: simulated.kubernetes.io/volumes, volumeBindingMode: WaitForFirstConsumer, allowVolumeExpansion: true}'
   service-account:
     - 'apply {apiVersion: v1, kind: ServiceAccount, metadata: {name: backups}}'
   backup-volume:

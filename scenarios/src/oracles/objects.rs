@@ -32,9 +32,14 @@ impl Settings {
         for object in objects {
             let metadata = &object["metadata"];
             let (kind, own_name) = (text(&object["kind"]), text(&metadata["name"]));
+            let data = configuration(&object["data"]);
+            // The other ConfigMaps are lists of CAs, of which earlier ones stay after a rotation.
+            if kind == "ConfigMap" && data == json!({}) {
+                continue;
+            }
             let comparable = json!({
                 "labels": metadata["labels"], "annotations": metadata["annotations"],
-                "spec": object["spec"], "data": configuration(&object["data"]),
+                "spec": object["spec"], "data": data,
                 "exists": true,
             });
             flatten(&comparable, &format!("{kind}/{own_name}"), &mut settings);

@@ -11,7 +11,8 @@ use crate::inputs::{TABLE, Validity};
 pub(crate) const VALID_SPEC_IS_ACCEPTED: &str = "a valid spec is never rejected";
 const WINDOW: &str = "an upgrade waits for the maintenance window";
 
-const INVALID_SPEC: &str = "InvalidSpec";
+/// Condition reasons that reject a spec whatever the cluster's state.
+const INVALID: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
 /// A rejection may be about an earlier spec until the operator has had this long to reconcile.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -33,7 +34,7 @@ pub(crate) fn rejection(cluster: &Value) -> Option<(&str, &str)> {
         it.get("observedGeneration").is_none_or(|it| *it == cluster["metadata"]["generation"])
     });
     let mut said = current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
-    said.find(|(reason, _)| *reason == INVALID_SPEC || REJECTED_FOR_STATE.contains(reason))
+    said.find(|(reason, _)| INVALID.contains(reason) || REJECTED_FOR_STATE.contains(reason))
 }
 
 #[derive(Debug, Default)]
@@ -74,7 +75,7 @@ impl SpecOracle {
         has_fault: bool,
     ) -> Option<String> {
         let invalid =
-            rejection(cluster).filter(|(reason, _)| *reason == INVALID_SPEC && !has_fault);
+            rejection(cluster).filter(|(reason, _)| INVALID.contains(reason) && !has_fault);
         self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
         let (_, message) = invalid?;
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
@@ -139,8 +140,7 @@ mod tests {
     #[test]
     fn rejecting_a_spec_is_a_violation_only_if_the_table_lists_it_as_valid() {
         let broken = |size: u32, generation: u32| {
-            let condition =
-                json!({"reason": INVALID_SPEC, "message": "no", "observedGeneration": 1});
+            let condition = json!({"reason": INVALID[0], "message": "no", "observedGeneration": 1});
             let cluster = json!({
                 "metadata": {"generation": generation}, "spec": {"size": size},
                 "status": {"conditions": [condition]},

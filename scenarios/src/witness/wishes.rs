@@ -6,12 +6,15 @@
 
 use chaos::destructive_call::{Act, Wish};
 use operator::{
-    api::PAUSED,
+    api::{FENCED, PAUSED},
     identity::{MAINTENANCE_ANNOTATION, RESTART_ANNOTATION},
 };
 use serde_json::Value;
 use simulator::{
-    kubernetes::api::{ApiServer, resource::PODS},
+    kubernetes::api::{
+        ApiServer,
+        resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
+    },
     world::{Outgoing, Side},
 };
 
@@ -49,16 +52,26 @@ pub(super) fn against(api: &ApiServer, call: &Outgoing) -> Option<Act> {
     };
     let annotations = &cluster["metadata"]["annotations"];
     if annotations.get(PAUSED).is_some() {
-        return Some(Act::Disturbs(Wish::Paused));
+        return (!retains_claim(api, cluster, call)).then_some(Act::Disturbs(Wish::Paused));
     }
     // Without windows, only an approval allows maintenance.
     let maintenance = &cluster["spec"]["maintenance"];
     let waits = maintenance.is_object()
         && maintenance["windows"].as_array().is_none_or(Vec::is_empty)
-        && annotations.get(MAINTENANCE_ANNOTATION).is_none();
+        && annotations.get(MAINTENANCE_ANNOTATION).is_none()
+        // Fencing a member is the user's own request for a restart.
+        && annotations.get(FENCED).is_none();
     let is_restart = ["DELETE pods", "POST pods/eviction"].contains(&call.name.as_str());
     let is_against = waits && is_restart && is_well(api, cluster, aim?.name);
     is_against.then_some(Act::Disturbs(Wish::NotNow))
+}
+
+/// Whether the call may be the one that applies `retentionPolicy: Retain` to a PVC, which does not wait for a pause to end.
+fn retains_claim(api: &ApiServer, cluster: &Value, call: &Outgoing) -> bool {
+    let aim = Aim::of(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
+    let claim = aim.and_then(|aim| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, aim.name));
+    cluster["spec"]["storage"]["retentionPolicy"] == "Retain"
+        && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
 }
 
 /// One of the cluster's own objects by its name: its members' and what they share.

@@ -332,7 +332,8 @@ fn query(uri: &Uri) -> BTreeMap<String, String> {
     let pairs = uri.query().into_iter().flat_map(|query| query.split('&'));
     pairs
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-        .map(|(name, value)| (decoded(name), decoded(value)))
+        // In a query, but not in a path, S3 reads `+` as a space.
+        .map(|(name, value)| (decoded(name), decoded(&value.replace('+', " "))))
         .collect()
 }
 
@@ -355,4 +356,15 @@ fn decoded(text: &str) -> String {
         }
     }
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plus_in_a_query_is_a_space() {
+        let uri = Uri::from_static("/backups?prefix=a+b%2Bc");
+        assert_eq!(query(&uri)["prefix"], "a b+c");
+    }
 }

@@ -1,5 +1,6 @@
 //! The last steps of an unscripted scenario: everything that stands in the operator's way ends, and the oracles check the result.
 
+use chaos::fault::Damage;
 use rand::Rng;
 
 use super::{Generator, seconds};
@@ -27,7 +28,8 @@ impl Generator {
         self.push(ALLOW_PODS.once());
         let patch = self.spec.make_reachable();
         self.push_patch(patch);
-        if self.may_be_pruned {
+        // An older CRD may have pruned fields.
+        if self.damages.contains(&Damage::Schema) {
             self.push_patch(Some(self.spec.whole()));
         }
         let is_blocking = |key: &&&str| TABLE.annotations[**key].blocks;

@@ -13,6 +13,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use chaos::fault::Damage;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
@@ -67,8 +68,10 @@ struct Generator {
     is_safety_only: bool,
     /// The factor by which this environment needs more time than the default one.
     slowdown: u64,
-    /// Whether an older CRD may have pruned fields from the spec.
-    may_be_pruned: bool,
+    /// How many more operations follow each other within seconds, so that they meet the bootstrap.
+    hurried: u32,
+    /// What the faults so far have damaged.
+    damages: Vec<Damage>,
     cluster: Cluster,
     spec: Spec,
     /// Checks each line as the parser will.
@@ -90,11 +93,12 @@ impl Generator {
         story.unscripted = true;
         Self {
             is_safety_only: random.random_bool(SAFETY_ONLY),
+            hurried: if random.random_bool(0.3) { random.random_range(1..=6) } else { 0 },
             random,
             swarm: Swarm::new(seed, kinds),
             kinds: kinds.to_vec(),
             slowdown: surroundings.environment.slowdown().into(),
-            may_be_pruned: false,
+            damages: Vec::new(),
             cluster,
             spec,
             story,
@@ -141,12 +145,14 @@ impl Generator {
     /// outlast the operator's timeouts of one and five minutes.
     fn pause(&mut self) {
         let millis = match self.random.random_range(0..100) {
+            _ if self.hurried > 0 => self.random.random_range(1..40) * 100,
             0..10 => 0,
             10..25 => self.random.random_range(1..10) * 100,
             25..65 => self.random.random_range(1..15) * 1_000,
             65..95 => self.random.random_range(15..100) * 1_000,
             _ => self.random.random_range(10..35) * 10_000,
         };
+        self.hurried = self.hurried.saturating_sub(1);
         self.wait(millis);
     }
 }

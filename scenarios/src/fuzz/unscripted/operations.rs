@@ -24,18 +24,21 @@ enum Operation {
     Fault,
     /// A fault that destroys the data of one, most or all members at once.
     LoseData,
+    /// A fault that damages stored data unnoticed: a backup object, a database, a volume or the CRD.
+    Damage,
     Recreate,
     ChangeReaction,
     RepeatAdvice,
 }
 
 /// The operations that have no row in the table: the share of seeds that use each, and its weight in such a seed.
-const BUILT_IN: [(Operation, f64, u32); 7] = [
+const BUILT_IN: [(Operation, f64, u32); 8] = [
     (Operation::Edit, 0.9, 6),
     (Operation::Mistake, 0.2, 1),
     (Operation::Fault, 0.85, 6),
     (Operation::LoseData, 0.5, 2),
-    (Operation::Recreate, 0.25, 2),
+    (Operation::Damage, 0.35, 2),
+    (Operation::Recreate, 0.3, 2),
     (Operation::ChangeReaction, 0.3, 1),
     (Operation::RepeatAdvice, 0.3, 1),
 ];
@@ -48,13 +51,7 @@ impl Generator {
         self.prepare();
         self.push_creation();
         self.change_reaction();
-        // Most clusters get time to start. In the others, the first operations meet the bootstrap.
-        if self.random.random_bool(0.7) {
-            self.wait(10_000 * (1 + self.slowdown));
-        } else {
-            let millis = self.random.random_range(1..30) * 100;
-            self.wait(millis);
-        }
+        self.wait(if self.hurried > 0 { 100 } else { 10_000 * (1 + self.slowdown) });
     }
 
     pub(super) fn operate(&mut self) {
@@ -101,6 +98,7 @@ impl Generator {
             Operation::Other(lines, needs) => self.has_all(needs) && self.push_one_of(lines),
             Operation::Fault => self.swarm.fault().is_some_and(|fault| self.push_fault(fault)),
             Operation::LoseData => self.lose_data(),
+            Operation::Damage => self.damage(),
             Operation::Recreate => self.recreate(),
             Operation::ChangeReaction => self.change_reaction(),
             Operation::RepeatAdvice => self.push(generic::REPEAT_ADVICE.once()),
@@ -152,10 +150,33 @@ impl Generator {
     }
 
     fn push_fault(&mut self, fault: Fault) -> bool {
-        let has_victim = fault.target().is_none() || self.spec.size() > 0;
+        let damage = fault.row().damage;
+        let has_victim = match damage {
+            Some(Damage::StoreObject) => {
+                self.may_have_backup() && TABLE.has_reachable_store(self.spec.valid())
+            }
+            Some(Damage::Rollback) => self.spec.size() >= 3,
+            // Two simulated bit flips give the same hash, and would outvote the healthy member.
+            Some(Damage::Database) if self.damages.contains(&Damage::Database) => false,
+            _ => {
+                let members =
+                    u64::from(fault.target().is_some()) + u64::from(fault.peer().is_some());
+                self.spec.size() >= members
+            }
+        };
         let line = Instruction::Do(Action::Strike(ScheduledFault { trigger: Trigger::Now, fault }));
-        self.may_be_pruned |= fault.row().damage == Some(Damage::Schema);
+        self.damages.extend(damage.filter(|_| has_victim));
         has_victim && self.push(line)
+    }
+
+    fn damage(&mut self) -> bool {
+        let kinds: Vec<Fault> =
+            self.kinds.iter().filter(|it| it.row().damage.is_some()).copied().collect();
+        let kind = weighted(&mut self.random, &kinds, |it| it.row().odds.max(0.3));
+        let target =
+            if self.random.random_bool(0.5) { Target::Any } else { Target::OrAny(Role::Leader) };
+        let lasts = seconds(self.random.random_range(5..=120));
+        kind.is_some_and(|kind| self.push_fault(kind.hitting(target).lasting(lasts)))
     }
 
     fn lose_data(&mut self) -> bool {
