@@ -56,6 +56,19 @@ jobs:
       - uses: ./.github/actions/merge
         with: {program: bin/scenarios, require-coverage: true}
 
+  porcupine:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: Swatinem/rust-cache@v2
+      - uses: actions/setup-go@v5
+        with: {go-version: stable, cache-dependency-path: chaos/porcupine/go.sum}
+      - run: SEED=$(( $(date +%s) / 86400 * 100 )) chaos/porcupine/cross-check
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with: {name: histories, path: target/release/porcupine-histories.jsonl}
+
   advisories:
     runs-on: ubuntu-24.04
     steps:

@@ -148,7 +148,13 @@ fn language() {
         "It may be several, each hit by itself: `N followers`, `a majority` (with the leader), \
          `a zone` (the leader's), `all members`."
     );
-    println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000.");
+    println!(
+        "`any member` is chosen by the seed; `the leader or any member` and the like fall back to it."
+    );
+    println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
+    println!(
+        "YAML is a mapping on one line. It and VALUE may contain placeholders; see docs/search.md."
+    );
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."
     );
