@@ -220,6 +220,7 @@ fn every_sentence_of_the_table_can_be_written() {
             ("<truth>", "false"),
             ("<mebibytes>", "512"),
             ("<gibibytes>", "2"),
+            ("<ordinal>", "1"),
             ("<key>", "etcd.etcd.io/paused"),
             ("<value>", "\"true\""),
             ("<yaml>", "{size: 3}"),

@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::{Invariant, Spell, membership::Believed};
-use crate::{Observation, observation::Pod};
+use crate::{Observation, destructive_call::Act, observation::Pod};
 
 /// Time that an operator has to end such a member: a kubelet starts it, and asks nobody.
 pub const BOUND: Duration = Duration::from_secs(20);
@@ -41,6 +41,10 @@ impl Invariant for RemovedStaysRemoved {
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
+        // The survivor of a quorum recovery may be a member that had not yet learned of its removal.
+        if look.destructive_calls.iter().any(|call| call.act == Act::BeginsAnew) {
+            self.clusters.clear();
+        }
         self.is_listed_again(look).or_else(|| self.serves_alone(look))
     }
 }

@@ -90,7 +90,7 @@ fn remove_object(it: &Strike) -> Result<Option<StoreObject>, WorldFailed> {
 }
 
 /// Chooses a file type first, so that many log files do not crowd out the few snapshots. Of that
-/// type, it takes the newest object half of the time, because restores read that one first.
+/// type, it takes the newest object three times in ten, because restores read that one first.
 fn choose_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
     let objects = pods.store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();
@@ -102,6 +102,6 @@ fn choose_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
     }
     let types: Vec<_> = by_extension.into_values().collect();
     let of_type = types.choose(random)?;
-    let chosen = if random.random_bool(0.5) { of_type.last() } else { of_type.choose(random) };
+    let chosen = if random.random_bool(0.3) { of_type.last() } else { of_type.choose(random) };
     chosen.map(|object| (*object).clone())
 }

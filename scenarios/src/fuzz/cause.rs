@@ -6,7 +6,7 @@ use chaos::Violation;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    oracles::spec::VALID_SPEC_IS_ACCEPTED,
+    oracles::{durability::KEEPS_REACHABLE_WRITES, spec::VALID_SPEC_IS_ACCEPTED},
     overheard::{LOGS_NO_ERROR, Planned},
     report::Verdict,
     run::{About, ClusterSnapshot, Event, Outcome},
@@ -16,7 +16,7 @@ use crate::{
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
 /// Invariants that unrelated bugs violate, so that only the evidence tells the bugs apart.
-const SPLIT_BY_EVIDENCE: &[&str] = &[LOGS_NO_ERROR, VALID_SPEC_IS_ACCEPTED];
+const SPLIT_BY_EVIDENCE: &[&str] = &[LOGS_NO_ERROR, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
 
 /// Later words of a message are details, such as the list of objects that are left.
 const MAX_WORDS: usize = 24;

@@ -33,6 +33,13 @@ pub(crate) fn remove(document: &mut Value, path: &str) {
     }
 }
 
+/// The path of the first value in a document that is not an object.
+pub(crate) fn first_path(document: &Value) -> String {
+    let first = |value| Value::as_object(value)?.iter().next();
+    let keys = std::iter::successors(first(document), |(_, value)| first(value));
+    keys.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(".")
+}
+
 /// Whether `path` is `ancestor` or lies below it.
 pub(crate) fn is_within(path: &str, ancestor: &str) -> bool {
     path.strip_prefix(ancestor).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))

@@ -15,7 +15,7 @@ fields:
   resources.requests: {valid: [{memory: 128Mi}, {cpu: 100m, memory: 256Mi}]}
 
   storage.size: {valid: [1Gi, 2Gi, 8Gi], invalid: ["0"], odds: 0.15, required: true}
-  storage.retentionPolicy: {valid: [Retain, Delete], invalid: [Archive], odds: 0.2, required: true}
+  storage.retentionPolicy: {valid: [Retain, Delete], invalid: [Archive], odds: 0.2, required: true, latent: true}
   storage.storageClassName: {valid: [standard, standard, fast], prepare: [storage-class], latent: true}
   storage.metadata.labels: {valid: [{cost-center: "42"}, {cost-center: "7"}], latent: true}
   storage.metadata.annotations:
@@ -262,6 +262,7 @@ actions:
   - {lines: [delete the Services by hand, delete the disruption budget by hand], odds: 0.08}
   - {lines: [allow no more pods than the cluster has members, allow more pods again], odds: 0.08}
   - {lines: [fill the database with 60 MiB, delete what fills the database], odds: 0.05}
+  - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
   - {lines: [delete all volume claims], odds: 0.05}
 
 # What has to exist before a row's value can work. One line of an entry is chosen per scenario.

@@ -30,15 +30,33 @@ impl FromStr for Yaml {
     type Err = InvalidYaml;
 
     fn from_str(text: &str) -> Result<Self, InvalidYaml> {
-        let first_line = |error: serde_saphyr::Error| {
-            InvalidYaml(error.to_string().lines().next().unwrap_or_default().to_owned())
+        let explain = |error: serde_saphyr::Error| {
+            let hint = if text.contains("${") { "; put placeholders in double quotes" } else { "" };
+            InvalidYaml(format!("{}{hint}", error.to_string().lines().next().unwrap_or_default()))
         };
         placeholder::check(text).map_err(|unknown| InvalidYaml(unknown.to_string()))?;
-        let value: Value = serde_saphyr::from_str(text).map_err(first_line)?;
+        // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is octal.
+        let options = serde_saphyr::options! { legacy_octal_numbers: true };
+        let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(explain)?;
+        if let Some(key) = key_with_value(&value) {
+            return Err(InvalidYaml(format!("put a space after the colon in `{key}`")));
+        }
         if !text.starts_with('{') || !value.is_object() {
             return Err(InvalidYaml(format!("`{text}` is not in braces")));
         }
         Ok(Self { text: text.to_owned(), value })
+    }
+}
+
+/// YAML reads `{size:5}` as the key `size:5` without a value, which a merge patch would silently ignore.
+fn key_with_value(value: &Value) -> Option<&str> {
+    match value {
+        Value::Array(items) => items.iter().find_map(key_with_value),
+        Value::Object(fields) => fields.iter().find_map(|(key, value)| match value {
+            Value::Null => key.contains(':').then_some(key.as_str()),
+            nested => key_with_value(nested),
+        }),
+        _ => None,
     }
 }
 
@@ -93,8 +111,20 @@ mod tests {
     }
 
     #[test]
+    fn a_leading_zero_means_octal() {
+        assert_eq!("{mode: 0400}".parse::<Yaml>().map(|it| it.value), Ok(json!({"mode": 256})));
+    }
+
+    #[test]
     fn only_a_mapping_with_known_placeholders_is_accepted() {
-        for text in ["size", "[1]", "{size: [}", "{size: \"${sizes}\"}"] {
+        for text in [
+            "size",
+            "[1]",
+            "{size: [}",
+            "{a: {size:5}}",
+            "{a: ${revision}}",
+            "{size: \"${sizes}\"}",
+        ] {
             assert!(text.parse::<Yaml>().is_err(), "{text}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::observation::{Condition, Resource};
+use chaos::observation::Resource;
 use operator::identity::MAINTENANCE_ANNOTATION;
 
 use crate::inputs::placeholder;
@@ -19,10 +19,13 @@ pub(crate) enum Advice {
     Delete(Vec<(String, String)>),
 }
 
-/// The advice in `conditions`. Where a message offers several annotations, the first one is its recommendation.
-pub(crate) fn in_conditions(conditions: &[Condition]) -> impl Iterator<Item = Advice> {
-    conditions.iter().filter_map(|condition| {
-        let mut commands = condition.message.split('`').skip(1).step_by(2);
+/// The advice in a cluster's conditions. Where a message offers several annotations, the first one is its recommendation.
+pub(crate) fn in_conditions(resource: &Resource) -> impl Iterator<Item = Advice> {
+    // A message may quote what the user has written, which is no advice.
+    let is_quoted = |command: &&str| resource.annotations.values().any(|it| it.contains(command));
+    resource.conditions.iter().filter_map(move |condition| {
+        let mut commands =
+            condition.message.split('`').skip(1).step_by(2).filter(|it| !is_quoted(it));
         let deletions: Vec<_> = commands.clone().filter_map(deletion).collect();
         commands
             .find_map(annotation)
@@ -86,7 +89,7 @@ impl Reader {
                 (policy.approves_maintenance || !is_maintenance)
                     && self.done.get(advice).is_none_or(|at| now >= *at + REPEAT_DELAY)
             };
-            self.pending = in_conditions(&resource.conditions).find(is_wanted).map(|it| (it, now));
+            self.pending = in_conditions(resource).find(is_wanted).map(|it| (it, now));
         }
         let (advice, _) = self.pending.take_if(|(_, read)| now >= *read + policy.delay)?;
         self.done.insert(advice.clone(), now);
@@ -96,6 +99,8 @@ impl Reader {
 
 #[cfg(test)]
 mod tests {
+    use chaos::observation::Condition;
+
     use super::*;
 
     fn saying(message: &str) -> Resource {
@@ -111,7 +116,7 @@ mod tests {
 
     #[test]
     fn the_first_annotation_or_all_deletions_are_the_advice() {
-        let read = |message: &str| in_conditions(&saying(message).conditions).next();
+        let read = |message: &str| in_conditions(&saying(message)).next();
         let choice = format!("see `etcdctl`; `{COMMAND} a=1f/BACKUP/anyway` or `{COMMAND} b=2`");
         assert_eq!(read(&choice), Some(annotate("a", "1f/${backup}/anyway")));
         let time = format!("`{COMMAND} a=$(date -u +%FT%TZ)`");
@@ -120,6 +125,9 @@ mod tests {
         let message = "`kubectl delete pvc a` and `kubectl delete pod b`";
         assert_eq!(read(message), Some(Advice::Delete(deletions.into())));
         assert_eq!(read("see `kubectl logs demo-0`"), None);
+        let mut quoting = saying("the annotation has \"`kubectl delete pod a`\"");
+        quoting.annotations.insert("a".to_owned(), "`kubectl delete pod a`".to_owned());
+        assert_eq!(in_conditions(&quoting).next(), None);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use chaos::Violation;
+use jiff::Timestamp;
 
 use super::ledger::Loss;
 
@@ -23,13 +24,8 @@ pub(crate) struct Lineage {
     pub(crate) uid: String,
     pub(crate) cluster_id: String,
     pub(crate) recoveries: u64,
-}
-
-impl Lineage {
-    /// The name under which the store keeps this lineage's backups and log.
-    pub(crate) fn history(&self) -> String {
-        format!("{}-{}", self.cluster_id, self.recoveries)
-    }
+    /// When it replaced an earlier lineage of the same EtcdCluster; `None` for the first one.
+    pub(crate) since: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,19 +38,19 @@ pub(crate) enum Kind {
     NewCluster,
     /// The `use-volumes` annotation.
     ReuseVolumes,
-    /// A fault that takes writes back where no operator can notice, such as an external member that loses its data.
-    UndetectableFault,
 }
 
+/// The rule that a result below the floor of its request breaks.
+pub(crate) const KEEPS_REACHABLE_WRITES: &str =
+    "a recovery or restore keeps the writes that it can reach";
+
 impl Kind {
-    /// The rule that a result below the floor breaks.
-    fn rule(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
-            Self::QuorumRecovery => "a quorum recovery keeps the writes that survived",
-            Self::Restore => "an in-place restore keeps the writes that it can reach",
-            Self::NewCluster => "a restored cluster has the writes that it was asked for",
-            Self::ReuseVolumes => "a cluster on retained volumes has their writes",
-            Self::UndetectableFault => UNREQUESTED,
+            Self::QuorumRecovery => "the quorum recovery",
+            Self::Restore => "the in-place restore",
+            Self::NewCluster => "the new cluster's",
+            Self::ReuseVolumes => "the reuse of the volumes of",
         }
     }
 }
@@ -76,6 +72,8 @@ pub(crate) struct Request {
     made_in: Lineage,
     looks_rejected_since: Option<Duration>,
     rejected_at: Option<Duration>,
+    /// Whether the annotation no longer has this value.
+    is_withdrawn: bool,
     /// When the status first showed its result.
     done_at: Option<Duration>,
 }
@@ -83,7 +81,16 @@ pub(crate) struct Request {
 impl Request {
     pub(crate) fn new(kind: Kind, value: String, floor: Option<Floor>, made_in: Lineage) -> Self {
         let (looks_rejected_since, rejected_at, done_at) = (None, None, None);
-        Self { kind, value, floor, made_in, looks_rejected_since, rejected_at, done_at }
+        Self {
+            kind,
+            value,
+            floor,
+            made_in,
+            looks_rejected_since,
+            rejected_at,
+            is_withdrawn: false,
+            done_at,
+        }
     }
 
     fn is_done_in(&self, now: &Lineage) -> bool {
@@ -92,7 +99,6 @@ impl Request {
         match self.kind {
             Kind::QuorumRecovery => is_replaced || now.recoveries > before.recoveries,
             Kind::Restore | Kind::NewCluster | Kind::ReuseVolumes => is_replaced,
-            Kind::UndetectableFault => false,
         }
     }
 
@@ -101,8 +107,8 @@ impl Request {
             && match self.kind {
                 // An approval is for one outage, and there is none.
                 Kind::QuorumRecovery => true,
-                Kind::Restore => seen.rejects_restore || seen.restore != Some(&self.value),
-                Kind::NewCluster | Kind::ReuseVolumes | Kind::UndetectableFault => false,
+                Kind::Restore => seen.rejects_restore || self.is_withdrawn,
+                Kind::NewCluster | Kind::ReuseVolumes => false,
             }
     }
 
@@ -133,15 +139,17 @@ pub(crate) struct Requests(Vec<Request>);
 
 impl Requests {
     pub(crate) fn open(&mut self, request: Request) {
-        if request.kind == Kind::ReuseVolumes {
+        if request.kind == Kind::ReuseVolumes && request.floor.is_some() {
             self.0.retain(|it| it.kind != Kind::NewCluster);
         }
         self.0.push(request);
     }
 
-    /// Whether a loss would be allowed now, or at least be a finding of this oracle.
+    /// Whether a request can still take effect, so that clients cannot rely on their writes.
     pub(crate) fn any_open(&self) -> bool {
-        self.0.iter().any(|it| it.kind != Kind::QuorumRecovery || it.rejected_at.is_none())
+        self.0
+            .iter()
+            .any(|it| it.rejected_at.is_none() || it.kind == Kind::Restore && !it.is_withdrawn)
     }
 
     /// A fault has destroyed data, so the copies that the floors rely on may be gone.
@@ -152,6 +160,7 @@ impl Requests {
     /// Marks requests as rejected or done. A request stays open until the ledger has seen its result.
     pub(crate) fn observe(&mut self, seen: &Seen<'_>) {
         for request in &mut self.0 {
+            request.is_withdrawn = seen.restore != Some(&request.value);
             if seen.lineage.is_some_and(|now| request.is_done_in(now)) {
                 request.done_at.get_or_insert(seen.at);
             }
@@ -180,9 +189,10 @@ impl Requests {
         let rejected = self.0.iter().rev().find_map(|it| Some((it, it.rejected_at?)));
         let (invariant, evidence) = match (below_floor, rejected) {
             (Some((request, Floor { revision, because })), _) => (
-                request.kind.rule(),
+                KEEPS_REACHABLE_WRITES,
                 format!(
-                    "{lost} after the request `{}`, although {because} {revision}",
+                    "{because} {revision}, but after {} `{}`, {lost}",
+                    request.kind.name(),
                     request.value
                 ),
             ),

@@ -1,7 +1,10 @@
 //! Which revisions a backup store holds, read from its documented layout without the operator's code.
 
 use bytes::Bytes;
+use jiff::Timestamp;
 use serde_json::Value;
+
+use super::durability::Lineage;
 
 /// What a store holds of one history of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,14 +15,15 @@ pub(crate) struct Stored {
     pub(crate) highest: i64,
 }
 
-/// What `objects` hold of `history`, which is `CLUSTER-ID-RECOVERIES`. `None` without a complete snapshot.
-pub(crate) fn stored(objects: &[(String, Bytes)], history: &str) -> Option<Stored> {
+/// What `objects` hold of a lineage. `None` without a complete snapshot.
+pub(crate) fn stored(objects: &[(String, Bytes)], lineage: &Lineage) -> Option<Stored> {
+    let history = &format!("{}-{}", lineage.cluster_id, lineage.recoveries);
     let mut log: Vec<(i64, i64)> =
         objects.iter().filter_map(|(path, _)| log_range(path, history)).collect();
     log.sort_unstable();
     let manifests = objects.iter().filter(|(path, _)| path.ends_with(".json"));
     let manifests = manifests.filter_map(|(_, text)| serde_json::from_slice::<Value>(text).ok());
-    let snapshots = manifests.filter(|it| it["history"] == history).filter_map(|manifest| {
+    let snapshots = manifests.filter(|it| is_of(it, lineage, history)).filter_map(|manifest| {
         let file = manifest["path"].as_str()?.rsplit('/').next()?;
         objects.iter().find(|(path, _)| path.ends_with(file))?;
         manifest["revision"].as_i64()
@@ -30,6 +34,16 @@ pub(crate) fn stored(objects: &[(String, Bytes)], history: &str) -> Option<Store
     };
     let highest = log.iter().map(|(_, last)| *last).fold(snapshot, i64::max);
     Some(Stored { restorable: log.iter().fold(snapshot, extend), highest })
+}
+
+/// A manifest names its history only where the cluster has continuous backup. Otherwise its time tells.
+fn is_of(manifest: &Value, lineage: &Lineage, history: &str) -> bool {
+    if let Some(named) = manifest["history"].as_str() {
+        return named == history;
+    }
+    let time = manifest["time"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
+    manifest["cluster"].as_str().is_some_and(|it| it.rsplit('/').next() == Some(&lineage.uid))
+        && time > lineage.since
 }
 
 /// The first and last revision of a file `.../log/HISTORY/FIRST-LAST-UNTIL...`.
@@ -43,6 +57,23 @@ fn log_range(path: &str, history: &str) -> Option<(i64, i64)> {
 mod tests {
     use super::*;
 
+    fn lineage(recoveries: u64) -> Lineage {
+        Lineage { uid: "u".to_owned(), cluster_id: "1f".to_owned(), recoveries, since: None }
+    }
+
+    #[test]
+    fn a_backup_without_a_history_counts_if_it_was_requested_since_the_last_recovery() {
+        let manifest = r#"{"cluster": "a/b/u", "time": "2026-01-01T00:05:00Z", "revision": 7, "path": "a.db"}"#;
+        let objects = [("a.json".to_owned(), manifest.into()), ("a.db".to_owned(), Bytes::new())];
+        let since = |time: &str| Lineage { since: time.parse().ok(), ..lineage(1) };
+        assert_eq!(
+            stored(&objects, &since("2026-01-01T00:04:00Z")).map(|it| it.restorable),
+            Some(7)
+        );
+        assert_eq!(stored(&objects, &since("2026-01-01T00:06:00Z")), None);
+        assert_eq!(stored(&objects, &Lineage { uid: "other".to_owned(), ..lineage(0) }), None);
+    }
+
     fn store(files: &[&str]) -> Vec<(String, Bytes)> {
         let manifest = r#"{"history": "1f-0", "revision": 10, "path": "p/a/b/u/one.db"}"#;
         let files = files.iter().map(|file| (format!("p/a/b/u/{file}"), Bytes::new()));
@@ -52,14 +83,20 @@ mod tests {
     #[test]
     fn the_log_counts_up_to_its_first_gap() {
         let files = ["one.db", "log/1f-0/08-14-T.jsonl.zst", "log/1f-0/21-30-T.jsonl.zst"];
-        assert_eq!(stored(&store(&files), "1f-0"), Some(Stored { restorable: 14, highest: 30 }));
+        assert_eq!(
+            stored(&store(&files), &lineage(0)),
+            Some(Stored { restorable: 14, highest: 30 })
+        );
     }
 
     #[test]
     fn other_histories_and_manifests_without_a_snapshot_do_not_count() {
         let files = ["one.db", "log/1f-1/11-14-T.jsonl.zst"];
-        assert_eq!(stored(&store(&files), "1f-0"), Some(Stored { restorable: 10, highest: 10 }));
-        assert_eq!(stored(&store(&files), "1f-1"), None);
-        assert_eq!(stored(&store(&[]), "1f-0"), None);
+        assert_eq!(
+            stored(&store(&files), &lineage(0)),
+            Some(Stored { restorable: 10, highest: 10 })
+        );
+        assert_eq!(stored(&store(&files), &lineage(1)), None);
+        assert_eq!(stored(&store(&[]), &lineage(0)), None);
     }
 }

@@ -20,6 +20,8 @@ pub enum WhyUntested {
     LastedNoTime,
     NothingExpected,
     HitNobody,
+    /// An action or expectation of an unscripted scenario that did not apply at its moment.
+    Skipped,
 }
 
 impl Untested {
@@ -37,6 +39,7 @@ impl fmt::Display for Untested {
             WhyUntested::CalledOff => "never came, since `heal everything` came first",
             WhyUntested::LastedNoTime => "lasted no time, since `heal everything` came at once",
             WhyUntested::HitNobody => "found nobody to hit when it was due",
+            WhyUntested::Skipped => "was skipped, for the reason in the timeline",
             WhyUntested::NothingExpected => "nothing was expected and nobody waited after it",
         };
         write!(f, "{why}: `{}`", self.fault)

@@ -160,7 +160,7 @@ impl Run<'_> {
         if self.faults.prolong(&fault, victim.as_ref(), now) {
             return Ok(());
         }
-        self.allow_for(&fault).await;
+        self.allow_for(&fault);
         let cluster = &self.scenario.cluster;
         match self.user.inject(cluster, fault, victim.as_ref()).await {
             Err(WorldFailed::CannotDo { what, .. }) if self.leaves_out_what_cannot_be_done => {
@@ -225,9 +225,9 @@ impl Run<'_> {
     }
 
     /// Tells the invariants and oracles what a fault is about to damage.
-    async fn allow_for(&mut self, fault: &Fault) {
+    fn allow_for(&mut self, fault: &Fault) {
         if self.scenario.unscripted {
-            self.before_fault(fault).await;
+            self.before_fault(fault);
         }
         if fault.row().destroys_data {
             self.destroyed = Some(self.user.elapsed());

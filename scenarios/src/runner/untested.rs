@@ -37,6 +37,12 @@ impl Run<'_> {
         }
     }
 
+    /// Notes a line of an unscripted scenario that did not apply.
+    pub(super) fn skip(&mut self, line: &impl ToString, why: &str) {
+        self.note(format!("skipped `{}`: {why}", line.to_string()));
+        self.note_untested(vec![line.to_string()], WhyUntested::Skipped);
+    }
+
     /// All of them, at the end of a run that passed.
     pub(super) fn untested(&mut self) -> Vec<Untested> {
         self.note_untested(self.faults.announced(), WhyUntested::RunWasOver);

@@ -98,7 +98,7 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
         return Err(format!("{} is written {how}", describe(slot)));
     }
     match slot {
-        "size" => number(text, 0, MAX_SIZE),
+        "size" | "ordinal" => number(text, 0, MAX_SIZE),
         "seed" => {
             let seed = text.parse().map(Value::Seed);
             seed.map_err(|_| format!("`{text}` is not a number from 0 to {}", u64::MAX))
@@ -237,6 +237,7 @@ fn title(text: &str) -> Result<Value, String> {
 pub(super) fn describe(slot: &str) -> &'static str {
     match slot {
         "size" => "a number of members",
+        "ordinal" => "the number at the end of the pod's name",
         "seed" => "a seed",
         "rate" => "a number per second",
         "keys" => "a number of keys",

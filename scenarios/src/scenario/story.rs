@@ -146,6 +146,11 @@ impl Story {
         self.fits || self.own.iter().any(Own::rules)
     }
 
+    /// The name of the EtcdCluster.
+    pub(super) fn name(&self) -> &str {
+        &self.cluster.name
+    }
+
     pub(super) fn was_created(&self) -> bool {
         self.created
     }

@@ -52,14 +52,18 @@ impl User {
     /// Does what the advice to set this annotation asks for first: external members must not start again after their
     /// removal, and must not run at all after a quorum recovery.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> Done {
-        let is_removal = [REMOVE_MEMBERS_ANNOTATION, RECOVERY_ANNOTATION].contains(&annotation);
-        if is_removal && self.endpoint.is_also_elsewhere() {
-            self.orphan_external_members().await?;
+        match annotation {
+            _ if !self.endpoint.is_also_elsewhere() => Ok(()),
+            REMOVE_MEMBERS_ANNOTATION => self.orphan_external_members().await,
+            RECOVERY_ANNOTATION => self.delete_external_members().await,
+            _ => Ok(()),
         }
-        if annotation == RECOVERY_ANNOTATION {
-            for (pod, _) in self.read_elsewhere().await? {
-                self.delete_object("pod", &pod.name).await?;
-            }
+    }
+
+    pub(crate) async fn delete_external_members(&self) -> Done {
+        self.orphan_external_members().await?;
+        for (pod, _) in self.read_elsewhere().await? {
+            self.delete_object("pod", &pod.name).await?;
         }
         Ok(())
     }

@@ -48,7 +48,7 @@ impl User {
     pub(crate) async fn create_with(&self, cluster: &Cluster, patch: &Yaml) -> Done {
         let mut manifest = json!(self.manifest(cluster)?);
         json_patch::merge(&mut manifest["spec"], patch.value());
-        self.apply(&cluster.name, &Yaml::from(manifest)).await
+        self.send(&cluster.name, &Yaml::from(manifest)).await
     }
 
     pub(crate) async fn patch_spec(&self, cluster: &str, patch: &Yaml) -> Done {
@@ -56,15 +56,26 @@ impl User {
         self.patch_cluster(cluster, json!({"spec": patch.value()})).await
     }
 
-    /// Applies a manifest on the server side. The API server gets the YAML text, and not a JSON translation of it.
+    /// Applies any manifest. On a real cluster it could overwrite objects that the run does not own, and leave them behind.
     pub(crate) async fn apply(&self, cluster: &str, manifest: &Yaml) -> Done {
+        self.require_simulated_kubernetes("apply a manifest")?;
+        self.send(cluster, manifest).await
+    }
+
+    pub(crate) fn require_simulated_kubernetes(&self, what: &str) -> Done {
+        let refusal = || WorldFailed::CannotDo { world: self.world.name(), what: what.to_owned() };
+        self.world.kubernetes().map(drop).ok_or_else(refusal)
+    }
+
+    /// A forced server-side apply. The API server gets the YAML text, and not a JSON translation of it.
+    async fn send(&self, cluster: &str, manifest: &Yaml) -> Done {
         let manifest = self.expand_yaml(cluster, manifest).await?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let object = manifest.value();
         let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
         let doing = format!("apply {kind} {name}");
         let types = TypeMeta { api_version: text(&object["apiVersion"]), kind };
-        let url = self.url_of(&types, &doing).await?;
+        let url = self.url_of(&types, object["metadata"]["namespace"].as_str(), &doing).await?;
         let params = PatchParams::apply("kubectl").force();
         let request = Request::new(url).patch(&name, &params, &Patch::Apply(object));
         let request = request.map_err(|error| failed(&doing, error))?;
@@ -74,14 +85,21 @@ impl User {
     }
 
     /// The URL path of a kind's objects, from the API server's discovery.
-    async fn url_of(&self, types: &TypeMeta, doing: &str) -> Result<String, WorldFailed> {
+    async fn url_of(
+        &self,
+        types: &TypeMeta,
+        namespace: Option<&str>,
+        doing: &str,
+    ) -> Result<String, WorldFailed> {
         let kube = self.world.kube();
         let kind = GroupVersionKind::try_from(types).map_err(|error| failed(doing, error))?;
         let found = discovery::pinned_kind(&kube, &kind).await;
         let (resource, capabilities) = found.map_err(|error| failed(doing, error))?;
         let api: Api<DynamicObject> = match capabilities.scope {
             Scope::Cluster => Api::all_with(kube, &resource),
-            Scope::Namespaced => Api::namespaced_with(kube, &self.namespace, &resource),
+            Scope::Namespaced => {
+                Api::namespaced_with(kube, namespace.unwrap_or(&self.namespace), &resource)
+            }
         };
         Ok(api.resource_url().to_owned())
     }

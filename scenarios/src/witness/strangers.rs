@@ -47,7 +47,7 @@ pub(super) fn is_made_by_the_user(object: &Value) -> bool {
 fn is_owned(object: &Value) -> bool {
     let owners = object["metadata"]["ownerReferences"].as_array();
     let mut owners = owners.into_iter().flatten();
-    let ours = ["EtcdCluster", "EtcdBackup", "StatefulSet"];
+    let ours = ["EtcdCluster", "EtcdBackup", "EtcdUser", "StatefulSet"];
     owners.any(|owner| ours.iter().any(|kind| owner["kind"] == *kind))
 }
 

@@ -58,9 +58,7 @@ pub(super) fn against(api: &ApiServer, call: &Outgoing) -> Option<Act> {
     let maintenance = &cluster["spec"]["maintenance"];
     let waits = maintenance.is_object()
         && maintenance["windows"].as_array().is_none_or(Vec::is_empty)
-        && annotations.get(MAINTENANCE_ANNOTATION).is_none()
-        // Fencing a member is the user's own request for a restart.
-        && annotations.get(FENCED).is_none();
+        && annotations.get(MAINTENANCE_ANNOTATION).is_none();
     let is_restart = ["DELETE pods", "POST pods/eviction"].contains(&call.name.as_str());
     let is_against = waits && is_restart && is_well(api, cluster, aim?.name);
     is_against.then_some(Act::Disturbs(Wish::NotNow))
@@ -96,7 +94,10 @@ fn is_well(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         let conditions = it["status"]["conditions"].as_array().into_iter().flatten();
         conditions.into_iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
     };
-    let is_asked = |it: &Value| it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
+    let fenced = cluster["metadata"]["annotations"][FENCED].as_str().unwrap_or_default();
+    let is_fenced = fenced.split([',', '/']).any(|it| it.trim() == pod);
+    let is_asked =
+        |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(name(it) == pod && is_asked(it)))
 }

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 use chaos::fault::Damage;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
-use simulator::determinism::Seed;
+use simulator::{determinism::Seed, kubernetes::control_plane::Reach};
 
 pub(super) use self::fairness::check;
 use self::spec::Spec;
@@ -40,13 +40,17 @@ const SAFETY_ONLY: f64 = 0.25;
 pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let seed = Seed(seed).derive("unscripted");
     let environment = environment::draw(seed);
-    let surroundings = Surroundings { environment, ..generate::surroundings_of(seed, false) };
+    let mut surroundings = Surroundings { environment, ..generate::surroundings_of(seed, false) };
     let mut generator = Generator::new(seed, kinds, &surroundings);
     let mut steps = vec![generator.step("create", Generator::create)];
     steps.push(generator.step("overlapping operations", Generator::operate));
     steps.push(generator.step("heal and recover", Generator::recover));
     if !generator.is_safety_only {
         steps.push(generator.step("converge", Generator::converge));
+    }
+    // A restore pod mounts the backup volume and a member's, so both have to be on one node.
+    if generator.spec.has("backup.store.volume") {
+        surroundings.places.volumes = Reach::Everywhere;
     }
     Scenario {
         story: Vec::new(),

@@ -98,7 +98,7 @@ impl Generator {
             Operation::Other(lines, needs) => self.has_all(needs) && self.push_one_of(lines),
             Operation::Fault => self.swarm.fault().is_some_and(|fault| self.push_fault(fault)),
             Operation::LoseData => self.lose_data(),
-            Operation::Damage => self.damage(),
+            Operation::Damage => self.damage(|_| true),
             Operation::Recreate => self.recreate(),
             Operation::ChangeReaction => self.change_reaction(),
             Operation::RepeatAdvice => self.push(generic::REPEAT_ADVICE.once()),
@@ -140,6 +140,9 @@ impl Generator {
             ));
             return self.push(generic::ANNOTATE_POD.with(values));
         }
+        if row.needs.iter().any(|path| path == "backup.store") {
+            self.maybe_damage_store();
+        }
         self.annotations.insert(key);
         self.push(generic::ANNOTATE.with(values))
     }
@@ -169,14 +172,25 @@ impl Generator {
         has_victim && self.push(line)
     }
 
-    fn damage(&mut self) -> bool {
-        let kinds: Vec<Fault> =
-            self.kinds.iter().filter(|it| it.row().damage.is_some()).copied().collect();
+    fn damage(&mut self, is_wanted: fn(Damage) -> bool) -> bool {
+        let kinds: Vec<Fault> = self
+            .kinds
+            .iter()
+            .filter(|it| it.row().damage.is_some_and(is_wanted))
+            .copied()
+            .collect();
         let kind = weighted(&mut self.random, &kinds, |it| it.row().odds.max(0.3));
         let target =
             if self.random.random_bool(0.5) { Target::Any } else { Target::OrAny(Role::Leader) };
         let lasts = seconds(self.random.random_range(5..=120));
         kind.is_some_and(|kind| self.push_fault(kind.hitting(target).lasting(lasts)))
+    }
+
+    /// A missing object matters only to an operation that reads the store, so such operations often get one.
+    fn maybe_damage_store(&mut self) {
+        if self.random.random_bool(0.35) {
+            self.damage(|it| it == Damage::StoreObject);
+        }
     }
 
     fn lose_data(&mut self) -> bool {
@@ -214,6 +228,9 @@ impl Generator {
         // Without a backup a restore can only be rejected, which ends the scenario's interest early.
         let restores = self.may_have_backup() || self.random.random_bool(0.1);
         self.spec.recreate(restores, &mut self.random);
+        if self.spec.has("bootstrap.restore") {
+            self.maybe_damage_store();
+        }
         self.prepare();
         self.push_creation();
         for (key, row) in TABLE.annotations.iter().filter(|(_, it)| it.when == When::Recreation) {

@@ -2,7 +2,7 @@ use super::*;
 use crate::oracles::ledger::Acknowledged;
 
 fn lineage(cluster_id: &str, recoveries: u64) -> Lineage {
-    Lineage { uid: "u".to_owned(), cluster_id: cluster_id.to_owned(), recoveries }
+    Lineage { uid: "u".to_owned(), cluster_id: cluster_id.to_owned(), recoveries, since: None }
 }
 
 fn requests(kind: Kind, floor: Option<i64>) -> Requests {
@@ -35,7 +35,7 @@ fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
     assert_eq!(broken(&Requests::default(), 5), Some(UNREQUESTED));
     let mut open = requests(Kind::QuorumRecovery, Some(10));
     assert_eq!(broken(&open, 11), None);
-    assert_eq!(broken(&open, 10), Some(Kind::QuorumRecovery.rule()));
+    assert_eq!(broken(&open, 10), Some(KEEPS_REACHABLE_WRITES));
     open.drop_floors();
     assert_eq!(broken(&open, 1), None);
 }
@@ -72,5 +72,14 @@ fn reusing_volumes_takes_back_the_permission_to_start_empty() {
     assert_eq!(broken(&open, 5), None);
     let floor = Some(Floor { revision: 9, because: "the volumes had revision" });
     open.open(Request::new(Kind::ReuseVolumes, "u".to_owned(), floor, lineage("1f", 0)));
-    assert_eq!(broken(&open, 5), Some(Kind::ReuseVolumes.rule()));
+    assert_eq!(broken(&open, 5), Some(KEEPS_REACHABLE_WRITES));
+}
+
+#[test]
+fn clients_resume_once_a_restore_is_withdrawn() {
+    let (mut open, same) = (requests(Kind::Restore, None), lineage("1f", 0));
+    open.observe(&seen(1, &same, None));
+    assert!(open.any_open(), "the restore may have started");
+    open.observe(&seen(30, &same, None));
+    assert!(!open.any_open());
 }

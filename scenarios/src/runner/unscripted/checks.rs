@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use chaos::{Observation, observation::Resource};
+use operator::identity::RESTORE_ANNOTATION;
 use serde_json::{Value, json};
 
-use super::{Run, Stopped, degraded_reason};
+use super::{
+    Run, Stopped,
+    state::{degraded_reason, release},
+};
 use crate::{
-    inputs::{TABLE, Yaml},
+    inputs::{TABLE, Yaml, document},
     oracles::{objects::Settings, spec},
     report::Verdict,
     scenario::{Expectation, Oracle},
@@ -18,10 +22,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A dead end counts once it has lasted this long. The operator offers a recovery a minute after quorum is lost.
 const DEAD_END_AFTER: Duration = Duration::from_secs(150);
-
-/// Reasons of the `Degraded` condition that reject the source which the user has named for the cluster's data.
-const SOURCE_REJECTED: [&str; 4] =
-    ["Restoring", "RestorePending", "JoinRefused", "EarlierClusterKept"];
 
 /// Reasons of the `Degraded` condition while no majority answers and no recovery has started.
 const WITHOUT_QUORUM: [&str; 2] = ["QuorumLost", "MembershipUnknown"];
@@ -43,7 +43,7 @@ impl Run<'_> {
     ) -> Result<(), Stopped> {
         match oracle {
             _ if self.oracles.is_finished => {
-                self.note(format!("skipped, since the cluster is at a dead end: {expectation}"));
+                self.skip(expectation, "the cluster is at a dead end");
                 Ok(())
             }
             Oracle::Recovers => self.recovers(expectation).await,
@@ -69,7 +69,7 @@ impl Run<'_> {
                 Progress::DeadEnd(why)
                     if now >= *dead_end_since.get_or_insert(now) + DEAD_END_AFTER =>
                 {
-                    self.note(format!("the cluster is at a dead end: {why}"));
+                    self.skip(expectation, &format!("the cluster is at a dead end: {why}"));
                     self.oracles.is_finished = true;
                     return Ok(());
                 }
@@ -112,8 +112,19 @@ impl Run<'_> {
 
     fn dead_end(&self, look: &Observation, resource: &Resource) -> Option<Progress> {
         let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
-        let must_restore = oracles.is_restore_advised && !oracles.has_lost_backup;
-        if SOURCE_REJECTED.contains(&reason) && !must_restore {
+        let object = &oracles.object;
+        let has_restore = resource.annotations.contains_key(RESTORE_ANNOTATION)
+            || object["status"]["clusterID"].is_null()
+                && object["spec"]["bootstrap"]["restore"].is_object();
+        let must_restore = oracles.is_restore_possible
+            && !oracles.has_lost_backup
+            && release(&resource.version) >= oracles.newest_release;
+        let is_rejected = match reason {
+            "Restoring" | "RestorePending" => has_restore && !must_restore,
+            "JoinRefused" | "EarlierClusterKept" => true,
+            _ => false,
+        };
+        if is_rejected {
             return Some(Progress::DeadEnd(format!(
                 "the source of its data is rejected ({reason})"
             )));
@@ -145,7 +156,7 @@ impl Run<'_> {
 
     async fn backup_succeeds(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
         if !TABLE.has_reachable_store(&self.oracles.object["spec"]) {
-            self.note(format!("skipped, since the spec names no store that exists: {expectation}"));
+            self.skip(expectation, "the spec names no store that the simulator has");
             return Ok(());
         }
         let name = format!("check-{}", self.user.elapsed().as_millis());
@@ -184,9 +195,10 @@ impl Run<'_> {
             let is_rejected = spec::rejection(&run.oracles.object).is_some();
             Ok(match is_rejected || run.settings(&cluster).await? != before {
                 true => Progress::Done,
-                false => Progress::Waiting(
-                    "the edit changes no object, and no condition rejects it".to_owned(),
-                ),
+                false => Progress::Waiting(format!(
+                    "the edit of {} changes no object, and no condition rejects it",
+                    document::first_path(patch.value())
+                )),
             })
         })
         .await
@@ -195,7 +207,7 @@ impl Run<'_> {
     async fn same_as_new(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
         let (edited, name) = (self.oracles.object.clone(), beside(&self.scenario.cluster.name));
         let mut spec = edited["spec"].clone();
-        crate::inputs::document::remove(&mut spec, "bootstrap");
+        document::remove(&mut spec, "bootstrap");
         let manifest = Yaml::from(json!({
             "apiVersion": edited["apiVersion"], "kind": edited["kind"], "metadata": {"name": name}, "spec": spec,
         }));

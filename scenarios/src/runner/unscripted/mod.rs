@@ -6,111 +6,37 @@
 
 mod checks;
 mod requests;
+mod state;
 
-use std::{sync::Arc, time::Duration};
+use chaos::{Observation, Violation, fault::Damage};
 
-use chaos::{Observation, Violation, fault::Damage, observation::Resource};
-use operator::{api::PAUSED, identity::RESTORE_ANNOTATION};
-use parking_lot::Mutex;
-use serde_json::Value;
-
+pub(super) use self::state::Oracles;
 use super::{Run, Stopped};
 use crate::{
     faults::Fault,
     inputs::placeholder,
     oracles::{
         advice::{self, Advice},
-        durability::{Kind, Lineage, Requests, Seen},
-        ledger::Ledger,
-        spec::SpecOracle,
+        durability::Kind,
     },
     run::About,
     scenario::{
         Deed,
-        actions::{Data, generic::ANNOTATE, meddling::DELETE_CLAIMS},
+        actions::{Data, generic::ANNOTATE, meddling::DELETE_CLAIMS, others::DELETE_EXTERNAL},
     },
     user::{Cluster, User},
     world::WorldFailed,
 };
 
-/// The cluster counts as serving for this long after the ledger client sent a write that was acknowledged.
-const RECENT_WRITE: Duration = Duration::from_secs(3);
-
-#[derive(Default)]
-pub(super) struct Oracles {
-    /// `None` until the user creates a cluster.
-    ledger: Option<Arc<Mutex<Ledger>>>,
-    requests: Requests,
-    spec: SpecOracle,
-    /// The EtcdCluster at the last observation; `null` while there is none.
-    object: Arc<Value>,
-    /// The last lineage that a status showed.
-    lineage: Lineage,
-    /// Whether a fault or the user has destroyed data since all members last agreed.
-    is_damaged: bool,
-    /// Whether a fault has removed an object from the backup store.
-    has_lost_backup: bool,
-    /// Whether the last restore was one that a condition recommended, and not the user's own idea.
-    is_restore_advised: bool,
-    /// The cluster has reached an end state that is correct, but in which the remaining expectations do not apply.
-    is_finished: bool,
-}
-
-impl Oracles {
-    /// When the last acknowledged write of the ledger was sent.
-    fn last_write(&self) -> Option<Duration> {
-        Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
-    }
-
-    fn note_damage(&mut self) {
-        self.is_damaged = true;
-        self.requests.drop_floors();
-    }
-
-    fn judge(&mut self, look: &Observation, has_fault: bool) -> Vec<Violation> {
-        let resource = look.resource.as_ref();
-        let lineage = lineage(&self.object);
-        // Losses first: a request closes as soon as the ledger has seen its result.
-        let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
-        let mut violations: Vec<_> = losses.filter_map(|it| self.requests.judge(&it)).collect();
-        violations.extend(self.spec.judge(look, &self.object, has_fault));
-        let is_running = |it: &Resource| {
-            it.condition("Available") == Some(true) && !it.annotations.contains_key(PAUSED)
-        };
-        self.requests.observe(&Seen {
-            at: look.at,
-            lineage: lineage.as_ref(),
-            is_undisturbed: !has_fault && resource.is_some_and(is_running),
-            restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
-            rejects_restore: resource.and_then(degraded_reason) == Some("RestorePending"),
-            last_write: self.last_write(),
-        });
-        if let Some(lineage) = lineage {
-            self.lineage = lineage;
-        }
-        violations
-    }
-}
-
-fn lineage(object: &Value) -> Option<Lineage> {
-    Some(Lineage {
-        uid: object["metadata"]["uid"].as_str()?.to_owned(),
-        cluster_id: object["status"]["clusterID"].as_str()?.to_owned(),
-        recoveries: object["status"]["recoveries"].as_u64().unwrap_or(0),
-    })
-}
-
-/// The reason of the `Degraded` condition while it is true.
-fn degraded_reason(resource: &Resource) -> Option<&str> {
-    let mut conditions = resource.conditions.iter();
-    Some(&conditions.find(|it| it.kind == "Degraded" && it.holds == Some(true))?.reason)
-}
-
 impl Run<'_> {
     /// Has the user do something, or skips it if the cluster's state does not allow it.
     pub(super) async fn try_deed(&mut self, deed: &Deed) -> Result<(), Stopped> {
+        // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
+        self.user.require_simulated_kubernetes("run an unscripted scenario")?;
         if deed.is(&ANNOTATE) {
-            self.annotate(deed.key(), deed.quoted(), false).await?;
+            let value = self.expand(deed.quoted()).await?;
+            let typed = Advice::Annotate { key: deed.key().to_owned(), value: value.clone() };
+            self.annotate(deed.key(), &value, self.is_advised(&typed)).await?;
             return self.look().await;
         }
         match deed.row.data {
@@ -120,10 +46,10 @@ impl Run<'_> {
             }
             Data::GoesBack => self.open_request(Kind::Restore, deed.to_string(), None).await,
             Data::Moves => self.note_resize(),
-            _ if deed.is(&DELETE_CLAIMS) => self.note_destroyed(),
+            _ if deed.is(&DELETE_CLAIMS) || deed.is(&DELETE_EXTERNAL) => self.note_destroyed(),
             _ => {}
         }
-        self.attempt(async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
+        self.attempt(deed, async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
         if matches!(deed.row.data, Data::Begins | Data::BeginsAgain | Data::Returns) {
             self.request_new_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_ledger());
@@ -134,6 +60,7 @@ impl Run<'_> {
     /// Does something that Kubernetes or etcd may refuse in the cluster's current state.
     async fn attempt(
         &mut self,
+        line: &impl ToString,
         act: impl AsyncFn(&User, &Cluster) -> Result<(), WorldFailed>,
     ) -> Result<(), Stopped> {
         let done = self.patiently(async |user, cluster| match act(user, cluster).await {
@@ -143,7 +70,7 @@ impl Run<'_> {
             other => other.map(|()| None),
         });
         if let Some(refused) = done.await? {
-            self.note(format!("user: skipped, {refused}"));
+            self.skip(line, &refused.to_string());
         }
         Ok(())
     }
@@ -155,14 +82,8 @@ impl Run<'_> {
     ) -> Result<Vec<Violation>, Stopped> {
         let object = self.patiently(async |user, cluster| user.cluster_object(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
-        let has_fault = !self.faults.is_over();
-        let violations = self.oracles.judge(look, has_fault);
-        let is_serving = self.oracles.last_write().is_some_and(|at| at + RECENT_WRITE > look.at);
-        let is_settled =
-            look.resource.as_ref().is_some_and(|it| look.settled_at(it.wanted).is_ok());
-        let is_recent =
-            self.destroyed.is_some_and(|at| self.oracles.last_write() <= Some(at + RECENT_WRITE));
-        self.oracles.is_damaged &= !(is_serving && is_settled && !has_fault && !is_recent);
+        let violations = self.oracles.judge(look, !self.faults.is_over(), self.user.now());
+        let is_serving = self.oracles.is_serving(look.at);
         let is_there = look.resource.is_some() || !look.others.is_empty();
         if is_serving && is_there && self.traffic.is_none() && !self.oracles.requests.any_open() {
             // After a quorum recovery, etcd gives out the revisions of lost writes a second time.
@@ -178,35 +99,49 @@ impl Run<'_> {
             return Ok(());
         };
         let Some(due) = self.user.due_advice(resource) else { return Ok(()) };
-        let is_current = advice::in_conditions(&resource.conditions).any(|it| it == due);
+        let is_current = self.is_advised(&due);
         match &due {
             Advice::Annotate { key, value } => {
                 if value.contains(placeholder::BACKUP) && !self.has_backup() {
                     return Ok(());
                 }
-                self.note_advice(format!("annotate {key}={value}"));
-                self.attempt(async |user, _| user.prepare_external_members(key).await).await?;
-                self.annotate(key, value, is_current).await
+                let value = self.expand(value).await?;
+                let command = self.note_advice(format!("annotate {key}={value}"));
+                self.attempt(&command, async |user, _| user.prepare_external_members(key).await)
+                    .await?;
+                self.annotate(key, &value, is_current).await
             }
             Advice::Delete(objects) => {
                 self.note_destroyed();
                 for (kind, name) in objects {
-                    self.note_advice(format!("delete {kind} {name}"));
-                    self.attempt(async |user, _| user.delete_object(kind, name).await).await?;
+                    let command = self.note_advice(format!("delete {kind} {name}"));
+                    self.attempt(&command, async |user, _| user.delete_object(kind, name).await)
+                        .await?;
                 }
                 Ok(())
             }
         }
     }
 
+    /// Whether a condition recommends this at the moment.
+    fn is_advised(&self, command: &Advice) -> bool {
+        let resource = self.last.iter().flat_map(|look| &look.resource);
+        resource.flat_map(advice::in_conditions).any(|it| it == *command)
+    }
+
+    async fn expand(&mut self, text: &str) -> Result<String, Stopped> {
+        self.patiently(async |user, cluster| user.expand(&cluster.name, text).await).await
+    }
+
     fn has_backup(&self) -> bool {
         self.last.iter().flat_map(|look| &look.backups).any(|it| it.content.is_some())
     }
 
-    fn note_advice(&mut self, command: String) {
+    fn note_advice(&mut self, command: String) -> String {
         let what = format!("follows the advice to {command}");
         self.note(format!("user: {what}"));
         self.mark(About::User, what, None);
+        command
     }
 
     fn note_destroyed(&mut self) {
@@ -215,23 +150,18 @@ impl Run<'_> {
     }
 
     /// Tells the oracles about a fault that is about to be injected.
-    pub(super) async fn before_fault(&mut self, fault: &Fault) {
+    pub(super) fn before_fault(&mut self, fault: &Fault) {
         let row = fault.row();
         if row.destroys_data {
             self.oracles.note_damage();
         }
         match row.damage {
             Some(Damage::StoreObject) => {
-                self.oracles.has_lost_backup = true;
+                self.oracles.has_lost_backup |= fault.lasts().is_none();
                 self.oracles.requests.drop_floors();
             }
             Some(Damage::Schema) => self.oracles.spec.note_pruned_fields(),
             _ => {}
-        }
-        // The user's own members bootstrap an empty cluster when they lose their data.
-        let has_external = self.last.as_ref().is_some_and(|look| !look.others.is_empty());
-        if row.destroys_data && has_external {
-            self.open_request(Kind::UndetectableFault, fault.to_string(), None).await;
         }
     }
 }

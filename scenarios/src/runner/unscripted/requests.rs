@@ -17,23 +17,28 @@ impl Run<'_> {
         value: &str,
         is_advised: bool,
     ) -> Result<(), Stopped> {
-        let value = self.patiently(async |user, cluster| user.expand(&cluster.name, value).await);
-        let value = value.await?;
         let request = match key {
+            // Advice has to consider the store. A user who approves a recovery unasked gets what the members have.
+            RECOVERY_ANNOTATION if !is_advised => Some((Kind::QuorumRecovery, self.on_members())),
             RECOVERY_ANNOTATION => Some((Kind::QuorumRecovery, self.surviving_writes())),
             RESTORE_ANNOTATION if is_advised => Some((Kind::Restore, self.surviving_writes())),
-            RESTORE_ANNOTATION => Some((Kind::Restore, self.restore_target(&value).await?)),
-            USE_VOLUMES_ANNOTATION => Some((Kind::ReuseVolumes, self.retained_writes(&value))),
+            RESTORE_ANNOTATION => Some((Kind::Restore, self.restore_target(value).await?)),
+            USE_VOLUMES_ANNOTATION if is_advised => {
+                Some((Kind::ReuseVolumes, self.retained_writes(value)))
+            }
+            USE_VOLUMES_ANNOTATION => Some((Kind::ReuseVolumes, None)),
             _ => None,
         };
-        if key == RESTORE_ANNOTATION {
-            self.oracles.is_restore_advised = is_advised;
-        }
         if let Some((kind, floor)) = request {
-            self.open_request(kind, value.clone(), floor).await;
+            if kind == Kind::Restore {
+                let names_backup = floor.is_some() && !value.contains('@');
+                self.oracles.is_restore_possible = is_advised || names_backup;
+            }
+            self.open_request(kind, value.to_owned(), floor).await;
         }
-        self.attempt(async |user, cluster| {
-            user.annotate(&cluster.name, key, Some(value.clone())).await
+        let command = format!("annotate {key}={value}");
+        self.attempt(&command, async |user, cluster| {
+            user.annotate(&cluster.name, key, Some(value.to_owned())).await
         })
         .await
     }
@@ -52,7 +57,6 @@ impl Run<'_> {
         }
         let object = self.patiently(async |user, cluster| user.cluster_object(&cluster.name).await);
         let object = object.await?.unwrap_or_default();
-        self.oracles.is_restore_advised = false;
         let restore = &object["spec"]["bootstrap"]["restore"];
         let is_named = restore["from"].as_str().is_some_and(|it| it != "latest");
         let floor = match &restore["to"] {
@@ -60,23 +64,30 @@ impl Run<'_> {
             // If the store has a gap, the restore has to fail instead of stopping there.
             Value::Null => self.stored().map(|it| Floor {
                 revision: it.highest,
-                because: "it asks for the latest state and the store has revision",
+                because: "the latest state in the backup store had revision",
             }),
             to => self.chosen_revision(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
-        let request = format!("bootstrap.restore: {restore}");
-        self.open_request(Kind::NewCluster, request, floor).await;
+        // Without a UID, the name may stand for several clusters in the store.
+        let is_unique =
+            restore["cluster"].as_str().is_some_and(|it| it.ends_with(&self.oracles.lineage.uid));
+        self.oracles.is_restore_possible = is_unique && restore["to"].is_null() && floor.is_some();
+        self.open_request(Kind::NewCluster, "spec.bootstrap".to_owned(), floor).await;
         Ok(())
     }
 
     fn stored(&self) -> Option<Stored> {
-        store::stored(&self.user.store_objects(), &self.oracles.lineage.history())
+        store::stored(&self.user.store_objects(), &self.oracles.lineage)
     }
 
     /// The highest revision in the store or on a voting member that answers.
     fn surviving_writes(&self) -> Option<Floor> {
         let because = "the backup store had every write up to revision";
         let stored = self.stored().map(|it| Floor { revision: it.restorable, because });
+        stored.max(self.on_members())
+    }
+
+    fn on_members(&self) -> Option<Floor> {
         // While a fault lasts, the operator may not reach a member that the user reaches.
         let look = self
             .last
@@ -87,7 +98,7 @@ impl Run<'_> {
             !member.learner && format!("{:x}", member.cluster) == self.oracles.lineage.cluster_id
         });
         let because = "a surviving member had revision";
-        stored.max(voters.map(|it| Floor { revision: it.revision, because }).max())
+        voters.map(|it| Floor { revision: it.revision, because }).max()
     }
 
     /// The revision that a `restore` annotation names, directly or through an EtcdBackup.
@@ -108,7 +119,7 @@ impl Run<'_> {
     /// After a quorum recovery one revision can stand for two different states, so it is no floor.
     fn chosen_revision(&self, revision: Option<i64>) -> Option<Floor> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
-        Some(Floor { revision, because: "it asks for revision" })
+        Some(Floor { revision, because: "the user asked for revision" })
     }
 
     /// Every write, if the volumes are those of the cluster that served last and none of them was damaged.

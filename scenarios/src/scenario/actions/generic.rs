@@ -28,7 +28,7 @@ pub(crate) static CREATE_WITH: Row = Row {
     tell: |story, it| {
         story.create()?;
         story.guest |= document::get(it.yaml().value(), "bootstrap.join").is_some();
-        note_size(story, it)
+        check_patch(story, it)
     },
     data: Data::Begins,
     act: |user, cluster, it| Box::pin(user.create_with(cluster, it.yaml())),
@@ -38,20 +38,29 @@ pub(crate) static CREATE_WITH: Row = Row {
 pub(crate) static PATCH: Row = Row {
     words: "patch the spec with <yaml>",
     meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
-    tell: note_size,
+    tell: check_patch,
     data: Data::Moves,
     act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml())),
     ..USUAL
 };
 
-/// Keeps track of the size, which `expect N members` is checked against.
-fn note_size(story: &mut Story, deed: &Deed) -> Result<(), String> {
+fn check_patch(story: &mut Story, deed: &Deed) -> Result<(), String> {
     story.exists()?;
-    let size = deed.yaml().value().get("size").and_then(Value::as_u64);
-    if let Some(size) = size.and_then(|it| u32::try_from(it).ok()).filter(|it| *it <= MAX_SIZE) {
+    if deed.yaml().value().get("spec").is_some() {
+        return Err(
+            "the mapping is the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`".to_owned()
+        );
+    }
+    resize(story, deed.yaml().value());
+    Ok(())
+}
+
+/// Keeps track of the size, which `expect N members` is checked against.
+fn resize(story: &mut Story, spec: &Value) {
+    let size = spec["size"].as_u64().and_then(|it| u32::try_from(it).ok());
+    if let Some(size) = size.filter(|it| *it <= MAX_SIZE) {
         story.resize(size);
     }
-    Ok(())
 }
 
 pub(crate) static ANNOTATE: Row = Row {
@@ -67,7 +76,7 @@ pub(crate) static ANNOTATE: Row = Row {
 };
 
 pub(crate) static ANNOTATE_POD: Row = Row {
-    words: "set the annotation <key> to <value> on pod <size>",
+    words: "set the annotation <key> to <value> on pod <ordinal>",
     meaning: "the user annotates the member's pod with this ordinal",
     act: |user, cluster, it| {
         Box::pin(user.annotate_pod(&cluster.name, it.number(), it.key(), it.quoted()))
@@ -84,16 +93,30 @@ pub(crate) static REMOVE_ANNOTATION: Row = Row {
 
 pub(crate) static APPLY: Row = Row {
     words: "apply <yaml>",
-    meaning: "the user sends this manifest of any kind to the API server, as `kubectl apply --server-side` does",
-    tell: |_, it| {
-        let is_set =
-            |path: &&str| document::get(it.yaml().value(), path).is_some_and(Value::is_string);
-        let missing = ["apiVersion", "kind", "metadata.name"].into_iter().find(|it| !is_set(it));
-        missing.map_or(Ok(()), |field| Err(format!("the manifest has no `{field}`")))
-    },
+    meaning: "the user sends this manifest of any kind to the API server, as `kubectl apply --server-side --force-conflicts` does",
+    tell: check_manifest,
     act: |user, cluster, it| Box::pin(user.apply(&cluster.name, it.yaml())),
     ..USUAL
 };
+
+fn check_manifest(story: &mut Story, deed: &Deed) -> Result<(), String> {
+    let manifest = deed.yaml().value();
+    let text = |path: &str| document::get(manifest, path).and_then(Value::as_str);
+    if let Some(field) =
+        ["apiVersion", "kind", "metadata.name"].into_iter().find(|it| text(it).is_none())
+    {
+        return Err(format!("the manifest has no `{field}`"));
+    }
+    let mut names = ["metadata.name", "metadata.namespace"].into_iter().filter_map(text);
+    if let Some(name) = names.find(|it| it.is_empty() || it.contains(['/', '?', '#', '%', ' '])) {
+        return Err(format!("`{name}` is not the name of a Kubernetes object"));
+    }
+    if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(story.name()) {
+        story.exists()?;
+        resize(story, &manifest["spec"]);
+    }
+    Ok(())
+}
 
 /// Advice can lose data at any moment, and only the oracles of an unscripted scenario can judge that.
 const ABOUT_ADVICE: Row = Row { tell: |story, _| story.is_unscripted(), ..USUAL };

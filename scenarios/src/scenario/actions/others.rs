@@ -18,6 +18,7 @@ pub(super) static ROWS: &[&Row] = &[
     &JOIN_ELSEWHERE,
     &LEAVE_ELSEWHERE,
     &ADD_ELSEWHERE,
+    &DELETE_EXTERNAL,
 ];
 
 pub static MAKE: Row = Row {
@@ -204,5 +205,18 @@ pub static ADD_ELSEWHERE: Row = Row {
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.add_elsewhere(cluster, it.number())),
+    ..USUAL
+};
+
+pub(crate) static DELETE_EXTERNAL: Row = Row {
+    words: "delete the external members",
+    meaning: "the members that the user runs are gone for good, while they may still be in etcd's membership",
+    tell: |story, _| {
+        let why = || format!("there are none at this point: `{}` comes first", RUN_ELSEWHERE.words);
+        story.elsewhere.filter(|count| *count > 0).ok_or_else(why)?;
+        story.elsewhere = Some(0);
+        Ok(())
+    },
+    act: |user, _, _| Box::pin(user.delete_external_members()),
     ..USUAL
 };

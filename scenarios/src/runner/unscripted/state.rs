@@ -1,0 +1,121 @@
+//! What the oracles remember during an unscripted run.
+
+use std::{sync::Arc, time::Duration};
+
+use chaos::{Observation, Violation, observation::Resource};
+use jiff::Timestamp;
+use operator::{api::PAUSED, identity::RESTORE_ANNOTATION};
+use parking_lot::Mutex;
+use serde_json::Value;
+
+use crate::oracles::{
+    durability::{Lineage, Requests, Seen},
+    ledger::Ledger,
+    spec::SpecOracle,
+};
+
+/// The cluster counts as serving for this long after the ledger client sent a write that was acknowledged.
+const RECENT_WRITE: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub(in crate::runner) struct Oracles {
+    /// `None` until the user creates a cluster.
+    pub(super) ledger: Option<Arc<Mutex<Ledger>>>,
+    pub(super) requests: Requests,
+    pub(super) spec: SpecOracle,
+    /// The EtcdCluster at the last observation; `null` while there is none.
+    pub(super) object: Arc<Value>,
+    /// The last lineage that a status showed.
+    pub(super) lineage: Lineage,
+    /// Whether a fault or the user has destroyed data since all members last agreed.
+    pub(super) is_damaged: bool,
+    /// Whether a fault has removed an object from the backup store for good.
+    pub(super) has_lost_backup: bool,
+    /// Whether the store had what the last restore asked for, so that the restore has to succeed.
+    pub(super) is_restore_possible: bool,
+    /// The newest minor release of etcd that a member has run. An older one cannot read its backups.
+    pub(super) newest_release: Option<(u16, u16)>,
+    /// The cluster has reached an end state that is correct, but in which the remaining expectations do not apply.
+    pub(super) is_finished: bool,
+}
+
+impl Oracles {
+    /// When the last acknowledged write of the ledger was sent.
+    pub(super) fn last_write(&self) -> Option<Duration> {
+        Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
+    }
+
+    pub(super) fn note_damage(&mut self) {
+        self.is_damaged = true;
+        self.requests.drop_floors();
+    }
+
+    /// Whether the ledger client's writes are being acknowledged.
+    pub(super) fn is_serving(&self, now: Duration) -> bool {
+        self.last_write().is_some_and(|at| at + RECENT_WRITE > now)
+    }
+
+    /// Judges an observation. `now` is its time on the calendar.
+    pub(super) fn judge(
+        &mut self,
+        look: &Observation,
+        has_fault: bool,
+        now: Timestamp,
+    ) -> Vec<Violation> {
+        let resource = look.resource.as_ref();
+        let lineage = lineage(&self.object, &self.lineage, now);
+        // Losses first: a request closes as soon as the ledger has seen its result.
+        let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
+        let mut violations: Vec<_> = losses.filter_map(|it| self.requests.judge(&it)).collect();
+        violations.extend(self.spec.judge(look, &self.object, has_fault));
+        let is_running = |it: &Resource| {
+            it.condition("Available") == Some(true) && !it.annotations.contains_key(PAUSED)
+        };
+        self.requests.observe(&Seen {
+            at: look.at,
+            lineage: lineage.as_ref(),
+            is_undisturbed: !has_fault && resource.is_some_and(is_running),
+            restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
+            rejects_restore: resource.and_then(degraded_reason) == Some("RestorePending"),
+            last_write: self.last_write(),
+        });
+        if let Some(lineage) = lineage {
+            self.lineage = lineage;
+        }
+        let releases = look.members().map(|member| release(&member.version));
+        self.newest_release = releases.fold(self.newest_release, Option::max);
+        let is_settled = resource.is_some_and(|it| look.settled_at(it.wanted).is_ok());
+        let has_served_since =
+            look.destroyed.is_none_or(|at| self.last_write() > Some(at + RECENT_WRITE));
+        if is_settled && has_served_since && self.is_serving(look.at) && !has_fault {
+            self.is_damaged = false;
+        }
+        violations
+    }
+}
+
+/// The lineage in the status of `object`, which follows `before`.
+fn lineage(object: &Value, before: &Lineage, now: Timestamp) -> Option<Lineage> {
+    let mut lineage = Lineage {
+        uid: object["metadata"]["uid"].as_str()?.to_owned(),
+        cluster_id: object["status"]["clusterID"].as_str()?.to_owned(),
+        recoveries: object["status"]["recoveries"].as_u64().unwrap_or(0),
+        since: before.since,
+    };
+    if lineage != *before {
+        lineage.since = (lineage.uid == before.uid).then_some(now);
+    }
+    Some(lineage)
+}
+
+/// The major and minor number of a version of etcd.
+pub(super) fn release(version: &str) -> Option<(u16, u16)> {
+    let mut numbers = version.split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}
+
+/// The reason of the `Degraded` condition while it is true.
+pub(super) fn degraded_reason(resource: &Resource) -> Option<&str> {
+    let mut conditions = resource.conditions.iter();
+    Some(&conditions.find(|it| it.kind == "Degraded" && it.holds == Some(true))?.reason)
+}
