@@ -28,7 +28,9 @@ pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> Result<Par
     // JSON is YAML too, and then told of in JSON's words.
     let is_json = || serde_json::from_slice::<Map<String, Value>>(body).is_ok();
     if media_type.ends_with("yaml") && !is_json() {
-        let value = serde_saphyr::from_slice(body)
+        // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is an octal number.
+        let options = serde_saphyr::options! { legacy_octal_numbers: true };
+        let value = serde_saphyr::from_slice_with_options(body, options)
             .map_err(|wrong| unrecognized(body, expected, format_args!("yaml: {wrong}")))?;
         return Ok(Parsed { value, duplicates: Vec::new() });
     }
@@ -201,6 +203,12 @@ mod tests {
                 parse(body.as_bytes(), "application/json", "X").map(|parsed| parsed.value);
             assert_eq!(refusal.unwrap_err().code, 400, "{body:?}");
         }
+    }
+
+    #[test]
+    fn a_yaml_number_with_a_leading_zero_is_octal() {
+        let parsed = parse(b"[0400, 0, 0.5, '0400']", "application/yaml", "X").unwrap();
+        assert_eq!(parsed.value, json!([256, 0, 0.5, "0400"]));
     }
 
     #[test]

@@ -141,7 +141,8 @@ fn stale_ordinals(cluster: &Cluster, set: &Value, wanted: &Wanted, pods: &Pods) 
     if !claims::Retention::of(set).delete_when_scaled {
         return BTreeSet::new();
     }
-    (wanted.start..wanted.start + wanted.replicas)
+    wanted
+        .ordinals()
         .filter(|ordinal| !pods.replicas.contains_key(ordinal))
         .filter(|ordinal| {
             let name = identity::pod_name(set, *ordinal);

@@ -4,13 +4,17 @@
 //! Always holds: the plan follows from the set, its pods and the time alone; scaling goes before
 //! updating; a set that is being deleted gets no plan.
 
-use std::{cmp::Reverse, collections::BTreeMap, collections::BTreeSet, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeMap, collections::BTreeSet, ops::Range, sync::Arc};
 
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::identity;
 use crate::controllers::{object::Meta, pods};
+
+/// The most pods that the controller creates for one set. Kubernetes has no such limit, but here
+/// all pods share the memory of one process. A larger set never gets all its replicas.
+const MAX_PODS: i64 = 256;
 
 /// What a set asks for, read once.
 #[derive(Clone, Debug)]
@@ -38,6 +42,11 @@ impl Wanted {
             min_ready: spec["minReadySeconds"].as_i64().unwrap_or(0),
             deleting: set.is_terminating(),
         }
+    }
+
+    /// The ordinals for which the controller creates pods.
+    pub(super) fn ordinals(&self) -> Range<i64> {
+        self.start..self.start + self.replicas.min(MAX_PODS)
     }
 
     pub(super) fn has(&self, ordinal: i64) -> bool {
@@ -127,7 +136,7 @@ fn replicas(
     now: Timestamp,
     steps: &mut Vec<Step>,
 ) -> Flow {
-    for ordinal in wanted.start..wanted.start + wanted.replicas {
+    for ordinal in wanted.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
             None if stale.contains(&ordinal) => Flow::Wait,
             None => {
@@ -291,6 +300,12 @@ mod tests {
         let wanted = [Step::Create(0), Step::Create(2)];
         let pods = [pod(1, "Pending", false)];
         assert_eq!(steps(&set(3, "Parallel"), &pods), wanted);
+    }
+
+    #[test]
+    fn a_huge_set_gets_a_limited_number_of_pods() {
+        let wanted: Vec<_> = (0..MAX_PODS).map(Step::Create).collect();
+        assert_eq!(steps(&set(2_000_000_000, "Parallel"), &[]), wanted);
     }
 
     #[test]
