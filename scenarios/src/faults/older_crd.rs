@@ -22,26 +22,68 @@ use crate::{
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
 const PRESERVE_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// The first revision that keeps unknown fields below `spec`.
-const PRESERVES_SPEC_SINCE: u32 = 14;
-
-/// The fields that each revision of the CRD added, from the history of `etcdcluster-crd.yaml`.
-/// Spec fields from [`PRESERVES_SPEC_SINCE`] on are listed because the revisions before it prune them.
-const ADDED: [(u32, &[&str]); 10] = [
-    (5, &["spec.podTemplate.securityContext"]),
-    (6, &["spec.backup", "spec.bootstrap", "status.backup"]),
-    (8, &["spec.tls", "status.tls"]),
-    (9, &["spec.defragmentation", "spec.options.compactHashCheck", "status.tls.peers"]),
-    (11, &["spec.networkPolicy"]),
-    (16, &["spec.bootstrap.join", "status.guest", "status.members.endpoints"]),
-    (18, &["spec.maintenance"]),
-    (19, &["spec.clientService", "spec.options.flags", "spec.podTemplate.spec"]),
-    (20, &["status.backup.continuous"]),
-    (24, &["status.members.beganAgain"]),
+/// The revisions to choose from, from the history of `etcdcluster-crd.yaml`. Each prunes its own
+/// fields and those of all later rows. A field that a revision does not declare but preserves as
+/// unknown is not pruned.
+const PRUNED: [(u32, &[&str]); 9] = [
+    (4, &["spec.podTemplate.securityContext"]),
+    (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
+    (7, &["spec.tls", "status.tls"]),
+    (
+        8,
+        &[
+            "spec.defragmentation",
+            "spec.networkPolicy",
+            "spec.options.compactHashCheck",
+            "spec.tls.issuerRef",
+        ],
+    ),
+    (
+        10,
+        &[
+            "spec.backup.compression",
+            "spec.backup.continuous",
+            "spec.backup.encryption",
+            "spec.backup.identitySecretRef",
+            "spec.backup.store.s3.checksums",
+            "spec.backup.store.s3.kmsKeyId",
+            "spec.backup.store.s3.serverSideEncryption",
+            "spec.bootstrap.restore.store.s3.checksums",
+            "spec.bootstrap.restore.store.s3.kmsKeyId",
+            "spec.bootstrap.restore.store.s3.serverSideEncryption",
+            "spec.bootstrap.restore.to",
+            "spec.networkPolicy.clientsFrom",
+            "spec.storage.metadata",
+            "spec.tls.trustIssuerForClients",
+        ],
+    ),
+    (
+        13,
+        &[
+            "spec.backup.store.azure.account",
+            "spec.backup.store.azure.serviceAccountName",
+            "spec.backup.store.gcs.serviceAccountName",
+            "spec.backup.store.gcs.workloadIdentityProvider",
+            "spec.backup.store.s3.serviceAccountName",
+            "spec.bootstrap.join",
+            "spec.bootstrap.restore.dataDir",
+            "spec.bootstrap.restore.file",
+            "spec.bootstrap.restore.identitySecretRef",
+            "spec.bootstrap.restore.store.azure.account",
+            "spec.bootstrap.restore.store.azure.serviceAccountName",
+            "spec.bootstrap.restore.store.gcs.serviceAccountName",
+            "spec.bootstrap.restore.store.gcs.workloadIdentityProvider",
+            "spec.bootstrap.restore.store.s3.serviceAccountName",
+            "spec.clientService",
+            "spec.maintenance",
+            "spec.options.flags",
+            "spec.podTemplate.spec",
+        ],
+    ),
+    (15, &["status.guest", "status.members.endpoints"]),
+    (19, &["status.backup.continuous"]),
+    (23, &["status.members.beganAgain"]),
 ];
-
-/// The revisions to choose from. Each prunes another set of fields.
-const REVISIONS: [u32; 9] = [4, 5, 7, 8, 10, 13, 15, 19, 23];
 
 pub(super) async fn begin(it: &Strike) -> Done {
     // A real cluster shares its CRDs with other users, and other operators have other CRDs.
@@ -52,7 +94,7 @@ pub(super) async fn begin(it: &Strike) -> Done {
     let (kube, namespace) = (it.world.kube(), it.namespace.clone());
     let current = crds(&kube).get(CRD_NAME).await.map_err(|error| failed("read the CRD", error))?;
     let before = list_clusters(&kube, &namespace).await?;
-    let revision = *REVISIONS.choose(&mut it.seed.stream("revision")).unwrap_or(&REVISIONS[0]);
+    let (revision, _) = *PRUNED.choose(&mut it.seed.stream("revision")).unwrap_or(&PRUNED[0]);
     let mut older = current.clone();
     older.annotations_mut().insert(CRD_REVISION_ANNOTATION.to_owned(), revision.to_string());
     for version in older.data["spec"]["versions"].as_array_mut().into_iter().flatten() {
@@ -96,9 +138,8 @@ async fn apply_crd(kube: &Client, crd: &DynamicObject) -> Done {
 
 /// The fields that the API server prunes under this revision.
 fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
-    let newer = ADDED.into_iter().filter(move |(added_in, _)| *added_in > revision);
-    let newer = newer.flat_map(|(_, fields)| fields.iter().copied());
-    newer.filter(move |field| revision < PRESERVES_SPEC_SINCE || field.starts_with("status."))
+    let rows = PRUNED.into_iter().filter(move |(last, _)| *last >= revision);
+    rows.flat_map(|(_, fields)| fields.iter().copied())
 }
 
 fn downgrade_schema(schema: &mut Value, revision: u32) {
@@ -142,7 +183,10 @@ fn lost_fields(before: &Value, now: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {
         let pointer = format!("/{}", field.replace('.', "/"));
-        if let (Some(value), None) = (before.pointer(&pointer), now.pointer(&pointer)) {
+        // A missing parent is restored as a whole if it was pruned. Otherwise the user removed it.
+        let has_parent = pointer.rsplit_once('/').is_some_and(|(it, _)| now.pointer(it).is_some());
+        if has_parent && let (Some(value), None) = (before.pointer(&pointer), now.pointer(&pointer))
+        {
             *field.split('.').fold(&mut patch, |object, name| &mut object[name]) = value.clone();
         }
     }
@@ -158,7 +202,7 @@ mod tests {
         let crd = operator::api::crds().into_iter().find(|crd| crd.name_any() == CRD_NAME);
         let current = json!(crd)["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take();
         let mut oldest = current.clone();
-        downgrade_schema(&mut oldest, REVISIONS[0]);
+        downgrade_schema(&mut oldest, PRUNED[0].0);
         for field in pruned_fields(0) {
             let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
             let pointer = pointer.replace("/members/", "/members/items/");
@@ -166,6 +210,16 @@ mod tests {
             assert!(oldest.pointer(&pointer).is_none(), "{field}");
         }
         assert!(oldest["properties"]["spec"].get(PRESERVE_UNKNOWN).is_none());
+    }
+
+    #[test]
+    fn a_nested_field_is_pruned_and_is_restored_only_into_its_parent() {
+        let before = json!({"spec": {"tls": {"issuerRef": {"name": "a"}}}});
+        let now = json!({"spec": {"tls": {}}});
+        assert_eq!(lost_fields(&before, &now, 8), Some(before.clone()));
+        assert_eq!(lost_fields(&before, &now, 10), None);
+        assert_eq!(lost_fields(&before, &json!({"spec": {}}), 8), None);
+        assert_eq!(lost_fields(&before, &json!({"spec": {}}), 7), Some(before));
     }
 
     #[test]
