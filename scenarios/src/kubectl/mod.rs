@@ -9,6 +9,8 @@ mod keys;
 pub(crate) mod pods;
 pub(crate) mod status;
 
+use kube::core::Status;
+
 pub(crate) use self::{
     keys::Keys,
     pods::Addressed,
@@ -33,7 +35,14 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
-        let cause_text = cause.to_string();
+        let mut cause_text = cause.to_string();
+        let boxed = cause.downcast_ref::<Box<Status>>().map(|status| &**status);
+        if let Some(status) = boxed.or_else(|| cause.downcast_ref()) {
+            // kube's text for a rejection includes the Debug output of the whole response.
+            let verbose = kube::Error::Api(Box::new(status.clone())).to_string();
+            cause_text = server_message(status);
+            text = text.replace(&verbose, &cause_text);
+        }
         // Many libraries repeat the cause in their own text.
         if !text.contains(&cause_text) {
             text = format!("{text}: {cause_text}");
@@ -41,4 +50,32 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
         source = cause.source();
     }
     text
+}
+
+fn server_message(status: &Status) -> String {
+    if status.message.is_empty() {
+        return format!("the API server answered with status {}", status.code);
+    }
+    status.message.clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, thiserror::Error)]
+    #[error("failed to watch: {0}")]
+    struct Outer(#[source] kube::Error);
+
+    fn rejection(message: &str) -> kube::Error {
+        let (message, reason) = (message.to_owned(), "Invalid".to_owned());
+        kube::Error::Api(Box::new(Status { message, reason, code: 422, ..Status::default() }))
+    }
+
+    #[test]
+    fn a_rejection_is_shown_as_the_message_of_the_api_server() {
+        assert_eq!(chain(&rejection("size is invalid")), "size is invalid");
+        assert_eq!(chain(&Outer(rejection("size is invalid"))), "failed to watch: size is invalid");
+        assert_eq!(chain(&rejection("")), "the API server answered with status 422");
+    }
 }
