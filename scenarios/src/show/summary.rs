@@ -50,22 +50,56 @@ fn known_scenarios(suite: &Suite) -> String {
 
 fn entry(failure: &Failure) -> String {
     let Failure { name, verdict, reason, details, reproduce, .. } = failure;
-    let mut entry = format!("**{name}**: {verdict}: {}\n\n", plain(reason));
+    let mut entry = format!("**{}**: {}: {}\n\n", plain(name), plain(verdict), plain(reason));
     for detail in details {
         // Writing to a String cannot fail.
         let _ = writeln!(entry, "> {}\n", plain(detail));
     }
-    entry + &format!("```\n{reproduce}\n```\n\n")
+    entry + &code_block(reproduce)
 }
 
-/// On one line, and no tag of HTML.
+/// One line in a fence that is longer than any run of backticks in it.
+fn code_block(text: &str) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or_default();
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}\n{}\n{fence}\n\n", text.replace(char::is_control, " "))
+}
+
+/// The text on one line, escaped so that none of it is read as Markdown or HTML.
 fn plain(text: &str) -> String {
-    text.replace('\n', " ").replace('<', "&lt;")
+    let mut escaped = String::new();
+    for c in text.replace(char::is_control, " ").trim().chars() {
+        match c {
+            '<' => escaped.push_str("&lt;"),
+            '&' => escaped.push_str("&amp;"),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '~' | '|' | '#' | '$' => escaped.extend(['\\', c]),
+            // These begin a quotation, a list or a rule.
+            '>' | '-' | '+' if escaped.is_empty() => escaped.extend(['\\', c]),
+            c => escaped.push(c),
+        }
+    }
+    escaped
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_field_of_a_failure_is_read_as_markup() {
+        let text = "- <i>&[a](b)*\u{1b}\r\n```";
+        let failure = Failure {
+            name: text.to_owned(),
+            verdict: text.to_owned(),
+            reason: text.to_owned(),
+            details: vec![text.to_owned()],
+            reproduce: "a\n```\nb".to_owned(),
+            seed: None,
+        };
+        let it = r"\- &lt;i>&amp;\[a\](b)\*   \`\`\`";
+        let expected = format!("**{it}**: {it}: {it}\n\n> {it}\n\n````\na ``` b\n````\n\n");
+        assert_eq!(entry(&failure), expected);
+    }
 
     #[test]
     fn a_cause_has_one_entry_with_its_reason_its_seeds_and_its_command() {
