@@ -143,6 +143,26 @@ pub fn wording(form: &str) -> String {
         Some(slot) => slot.trim_end_matches('>').to_uppercase(),
         None => part.split('|').next().unwrap_or(part).to_owned(),
     });
-    let line = words.collect::<Vec<_>>().join(" ").replace(" :", ":").replace(" ,", ",");
+    let mut line = String::new();
+    for word in words {
+        // A taint is written without spaces: `key=value:Effect`.
+        let is_effect =
+            line.rsplit(' ').next().is_some_and(|it| it.contains('=') && it.ends_with(':'));
+        if !(line.is_empty() || is_effect || word.starts_with([':', ','])) {
+            line.push(' ');
+        }
+        line.push_str(&word);
+    }
     line.replace("TITLE", "\"TITLE\"").replace("VALUE", "\"VALUE\"").replace("YAML", "{YAML}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_colon_is_followed_by_a_space_except_in_a_taint() {
+        assert_eq!(wording("cluster <name> : size <size> , a|b"), "cluster NAME: size SIZE, a");
+        assert_eq!(wording("the taint a=b : NoSchedule"), "the taint a=b:NoSchedule");
+    }
 }
