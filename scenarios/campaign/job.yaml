@@ -2,15 +2,24 @@
 # Dockerfile beside this file.
 #
 #   kubectl apply -f scenarios/campaign/job.yaml
-#   kubectl logs -f job/campaign-merge --pod-running-timeout=10m
+#   kubectl wait job/campaign-merge --for=jsonpath='{.status.ready}'=1 --timeout=10m
+#   kubectl logs -f job/campaign-merge
 #
 # The Job `campaign-merge` carries the verdict. Its log has the report, and the smallest scenario of each cause. The
-# volume keeps each shard's results and, in `merged`, the JSON, Markdown, JUnit and HTML reports: `kubectl cp` them from
-# any pod that mounts the claim. Run `kubectl delete -f` on this file before the next campaign; that deletes the results.
+# volume keeps each shard's results and, in `merged`, the JSON, Markdown, JUnit and HTML reports. To copy them, start a
+# pod that mounts it:
 #
-# To count the causes of saved scenarios that are marked `known to fail` as known, create this first:
+#   kubectl apply -f scenarios/campaign/results.yaml
+#   kubectl wait pod/campaign-results --for=condition=Ready --timeout=10m
+#   kubectl cp campaign-results:merged merged
+#   kubectl delete -f scenarios/campaign/results.yaml
 #
-#   kubectl create configmap campaign-known --from-file=report/found
+# Run `kubectl delete -f` on this file before the next campaign; that deletes the results.
+#
+# To count the causes of saved scenarios that are marked `known to fail` as known, create this first. It leaves out
+# the HTML pages, because a ConfigMap holds only 1 MiB.
+#
+#   printf -- '--from-file=%s\0' report/found/*.scenario | xargs -0 kubectl create configmap campaign-known
 #
 # The claim is ReadWriteOnce, so all pods run on one node. To spread them over nodes, make it ReadWriteMany, name a
 # StorageClass that supports that, and remove `affinity` from both Jobs.
@@ -88,7 +97,8 @@ spec:
               code=$?
               mkdir -p "shards/$shard" && echo "$code" >"shards/$shard/exit-code"
           resources:
-            requests: { cpu: "1", memory: 512Mi }
+            # Four shards and the merge fit on a node with 4 CPUs, beside its system pods.
+            requests: { cpu: 750m, memory: 512Mi }
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
