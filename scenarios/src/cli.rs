@@ -17,7 +17,7 @@ pub use self::{
     any_operator::{AnyOperator, Card, TryAdapter},
     life::{Compare, Soak},
     run::Run,
-    search::{Ci, Fuzz, GeneratorKind, Merge, Planted, Shard, Shrink, Sweep},
+    search::{Ci, Fuzz, GeneratorKind, Merge, Planted, Shard, Shrink, Sweep, WantsResult},
 };
 pub use crate::run::WorldKind;
 

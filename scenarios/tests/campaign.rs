@@ -60,7 +60,7 @@ fn what_was_found_is_on_disk_before_it_is_told_and_reported_after_a_signal() {
 #[test]
 fn a_campaign_that_was_stopped_has_not_passed() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut campaign = campaign(folder.path(), &[]);
+    let mut campaign = campaign(folder.path(), &["--generator", "scripted"]);
     let mut told = told(&mut campaign);
     assert!(told.next().is_some(), "it tells which seeds it has");
     signal(&campaign, "INT");
@@ -223,7 +223,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
 
     save(root, example, &format!("known to fail: \"bug 7\"\n{CREATES}  wait 10s\n"));
     let (text, code) = scenarios(root, "merge shards");
-    assert!(code == Some(0) && text.contains("2 more with a known cause"), "{text}");
+    assert!(code == Some(0) && text.contains("runs failed, 2 with a known cause"), "{text}");
 }
 
 #[test]
@@ -279,4 +279,83 @@ fn merge_reports_a_scenario_file_that_failed_in_a_shard_of_ci() {
     let (text, code) = scenarios(root, "merge report");
     assert!(code == Some(2) && text.contains("1 of 1 scenario files failed"), "{text}");
     assert!(read(root, "merged/summary.md").contains("**b.scenario, seed 1**: liveness"));
+}
+
+#[test]
+fn neither_fuzz_nor_merge_replaces_a_file_that_it_did_not_write() {
+    let root = tempfile::tempdir().expect("a folder");
+    let root = root.path();
+    let others =
+        [("shard/fuzz-1.scenario", "<<<<<<< HEAD\n"), ("merged/found/fuzz-1.scenario", WAITS)];
+    for (file, text) in others {
+        save(root, file, text);
+    }
+    let (text, _) = scenarios(
+        root,
+        &format!("fuzz --seeds 1 --keep-going --no-shrink --out shard {CHEAP_BUG}"),
+    );
+    assert!(text.contains("run shard/fuzz-1-2.scenario"), "{text}");
+    let (text, code) = scenarios(root, "merge shard --shrink-total 1ms");
+    assert!(code == Some(1) && text.contains("run merged/found/fuzz-1-2.scenario"), "{text}");
+    assert!(text.contains("not shrunk: --shrink-total was used up"), "{text}");
+    assert!(read(root, "merged/index.html").contains("found/fuzz-1-2.html"));
+    assert!(read(root, "merged/found/fuzz-1-2.html").contains("fuzz-1-2.scenario"));
+    for (file, text) in others {
+        assert_eq!(read(root, file), text);
+    }
+}
+
+#[test]
+fn merge_writes_its_reports_before_it_shrinks() {
+    let root = tempfile::tempdir().expect("a folder");
+    let root = root.path();
+    scenarios(root, &format!("fuzz --seeds 1 --keep-going --no-shrink --out shard {CHEAP_BUG}"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
+    command.args(["merge", "shard"]).env_remove("GITHUB_STEP_SUMMARY").current_dir(root);
+    let mut merge =
+        command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
+    let mut lines = told(&mut merge);
+    let is_shrinking = lines.any(|line| line.contains("making it smaller"));
+    let reports = ["summary.md", "index.html", "junit.xml", "report.json"]
+        .map(|file| fs::read_to_string(root.join("merged").join(file)).unwrap_or_default());
+    signal(&merge, "TERM");
+    assert_eq!((is_shrinking, merge.wait().expect("it ends").code()), (true, Some(1)));
+    assert!(reports.iter().all(|report| report.contains("fuzz-1.scenario")), "{reports:?}");
+}
+
+#[test]
+fn fuzz_writes_a_result_only_with_out_or_shard() {
+    for (option, is_written) in [("", false), (" --out .", true), (" --shard 1/1", true)] {
+        let root = tempfile::tempdir().expect("a folder");
+        save(root.path(), "fuzz-1.scenario", WAITS);
+        assert_eq!(scenarios(root.path(), &format!("fuzz --seeds 1{option}")).1, Some(0));
+        assert_eq!(root.path().join("result-1-of-1.json").exists(), is_written, "{option}");
+    }
+}
+
+#[test]
+fn ci_passes_the_generator_to_its_campaign() {
+    let root = tempfile::tempdir().expect("a folder");
+    beside_a_story(root.path(), "ci a.scenario --for 1ms --generator scripted");
+    assert!(read(root.path(), "report/result-1-of-1.json").contains("--generator=scripted"));
+}
+
+#[test]
+fn run_warns_once_if_a_scenario_has_no_history() {
+    let root = tempfile::tempdir().expect("a folder");
+    let (stderr, code) = beside_a_story(root.path(), "run a.scenario --seeds 2 --history h.jsonl");
+    assert_eq!((stderr.matches("`traffic:` line").count(), code), (1, Some(0)), "{stderr}");
+}
+
+#[test]
+fn the_jobs_fit_on_a_node_with_four_cpus() {
+    let objects: Vec<Value> =
+        serde_saphyr::from_multiple(include_str!("../campaign/job.yaml")).expect("YAML");
+    let millicores = |job: &Value| {
+        let cpu = &job["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["cpu"];
+        let cpu = cpu.as_str().and_then(|it| it.strip_suffix('m')?.parse::<u64>().ok());
+        cpu.expect("a request in millicores") * job["spec"]["parallelism"].as_u64().unwrap_or(1)
+    };
+    let total: u64 = objects.iter().filter(|it| it["kind"] == "Job").map(millicores).sum();
+    assert!((1..=3_500).contains(&total), "{total}m leaves no room for system pods");
 }

@@ -8,7 +8,7 @@ inputs:
     description: The `artifact` input of the shards.
     default: scenarios
   require-coverage:
-    description: Whether to fail if no shard reached a planner rule, an action or a waiting reason.
+    description: Whether to fail unless the shards together reached every planner rule, action and waiting reason.
     default: "false"
   out:
     description: Folder for the reports and the smallest scenario of each cause.

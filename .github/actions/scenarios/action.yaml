@@ -16,6 +16,9 @@ inputs:
   seed:
     description: The first seed of the new stories.
     default: ${{ github.run_number }}00000
+  generator:
+    description: How seeds become scenarios, one of mixed, unscripted and scripted.
+    default: mixed
   shrink:
     description: Whether to shrink failing scenarios. Set it to false when the `merge` action follows.
     default: "true"
@@ -36,13 +39,14 @@ runs:
         SHARD: ${{ inputs.shard }}
         FOR: ${{ inputs.for }}
         SEED: ${{ inputs.seed }}
+        GENERATOR: ${{ inputs.generator }}
         SHRINK: ${{ inputs.shrink }}
         OUT: ${{ inputs.out }}
       # With exec, the signal of a job that is cancelled reaches the program.
       run: |
         echo "share=${SHARD/\//-of-}" >>"$GITHUB_OUTPUT"
         read -ra names <<<"${SCENARIOS//$'\n'/ }"
-        options=(--out "$OUT")
+        options=(--out "$OUT" --generator "$GENERATOR")
         if [ "$SHRINK" = false ]; then options+=(--no-shrink); fi
         exec "$PROGRAM" ci --color always --jobs "$(nproc)" --shard "$SHARD" --for "$FOR" --seed "$SEED" \
           "${options[@]}" -- "${names[@]}"

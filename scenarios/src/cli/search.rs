@@ -2,13 +2,17 @@
 
 use std::{path::PathBuf, str::FromStr};
 
-use clap::{Args, ValueEnum};
+use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, parser::ValueSource};
 
 use crate::{planted::Plant, scenario::Span};
 
 /// `fuzz`.
 #[derive(Clone, Debug, Args)]
 pub struct Fuzz {
+    // This comes first, because parsing a field removes its option from the matches.
+    #[command(flatten)]
+    /// Whether to write the result for `scenarios merge`.
+    pub wants_result: WantsResult,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -40,6 +44,9 @@ pub struct Fuzz {
     /// Time on the wall to make a failing scenario smaller.
     #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_for: Span,
+    /// Wall-clock time for shrinking all causes together; the report names those that are left.
+    #[arg(long, default_value = "10m", value_name = "DURATION", conflicts_with = "no_shrink")]
+    pub shrink_total: Span,
     /// How seeds become scenarios. The default is `mixed`, or `scripted` with --planted.
     #[arg(long, value_enum)]
     pub generator: Option<GeneratorKind>,
@@ -52,7 +59,8 @@ pub struct Fuzz {
     /// Try an operator with this bug; `scenarios planted` has their names.
     #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
     pub planted: Option<&'static Plant>,
-    /// Folder for the scenarios that fail, and for the result that `scenarios merge` reads.
+    /// Folder for the scenarios that fail. With this option or --shard, it also gets the result
+    /// that `scenarios merge` reads.
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     pub out: PathBuf,
     /// Write a page with a picture beside each scenario that fails.
@@ -87,6 +95,32 @@ impl Fuzz {
     #[must_use]
     pub fn wanted(&self) -> Option<u64> {
         self.seeds.or(self.lasting.is_none().then_some(100))
+    }
+}
+
+/// Whether the command line of `fuzz` has `--out` or `--shard`. It adds no option of its own.
+#[derive(Clone, Copy, Debug)]
+pub struct WantsResult(pub bool);
+
+impl FromArgMatches for WantsResult {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let is_given = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        Ok(Self(is_given("out") || is_given("shard")))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0 |= Self::from_arg_matches(matches)?.0;
+        Ok(())
+    }
+}
+
+impl Args for WantsResult {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
     }
 }
 
@@ -146,10 +180,13 @@ pub struct Ci {
     /// Folder for the summary, the reports, and what fails.
     #[arg(long, default_value = "report", value_name = "FOLDER")]
     pub out: PathBuf,
+    /// How seeds become scenarios. The default is `mixed`.
+    #[arg(long, value_enum)]
+    pub generator: Option<GeneratorKind>,
     /// Do not shrink failing scenarios; use this when `scenarios merge` follows.
     #[arg(long)]
     pub no_shrink: bool,
-    /// Fail if the generated scenarios never reached a planner rule, an action or a waiting reason.
+    /// Fail unless the generated scenarios reached every planner rule, action and waiting reason.
     #[arg(long)]
     pub require_coverage: bool,
 }
@@ -163,7 +200,7 @@ pub struct Merge {
     /// Folder for the reports. Its subfolder `found` gets one scenario and one page per cause.
     #[arg(long, default_value = "merged", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// Fail if no shard reached a planner rule, an action or a waiting reason.
+    /// Fail unless the shards together reached every planner rule, action and waiting reason.
     #[arg(long)]
     pub require_coverage: bool,
     /// Do not shrink failing scenarios.
@@ -172,6 +209,9 @@ pub struct Merge {
     /// Wall-clock time for shrinking the shortest scenario of each cause.
     #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_for: Span,
+    /// Wall-clock time for shrinking all causes together; the report names those that are left.
+    #[arg(long, default_value = "10m", value_name = "DURATION", conflicts_with = "no_shrink")]
+    pub shrink_total: Span,
     /// Print one JSON document instead of text.
     #[arg(long)]
     pub json: bool,

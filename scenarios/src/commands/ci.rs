@@ -91,8 +91,8 @@ fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
     fuzz.extend(more.into_iter().flat_map(|(option, value)| [option.to_owned(), value]));
     match (parsed(run)?, parsed(fuzz)?) {
         (Command::Run(run), Command::Fuzz(fuzz)) => {
-            let Ci { no_shrink, require_coverage, .. } = *options;
-            Ok((run, Fuzz { no_shrink, require_coverage, ..fuzz }))
+            let Ci { no_shrink, require_coverage, generator, .. } = *options;
+            Ok((run, Fuzz { no_shrink, require_coverage, generator, ..fuzz }))
         }
         _ => Err(CommandFailed::BadInput("error: `ci` stands for other commands".to_owned())),
     }

@@ -23,7 +23,12 @@ mod soak;
 mod sweep;
 mod timeout;
 
-use std::{fs, io, io::Write, path::Path, process::ExitCode};
+use std::{
+    fs, io,
+    io::Write,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use crate::{
     cli::{Cli, Command},
@@ -79,6 +84,19 @@ fn save_report(path: &Path, text: &str) -> Result<(), CommandFailed> {
     save(path, text).map_err(|error| {
         CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
     })
+}
+
+/// A path at which saving a scenario replaces no different file: `wanted`, or else the same name
+/// with `-2`, `-3` and so on.
+fn free_path(wanted: &Path, text: &str) -> PathBuf {
+    let stem = wanted.file_stem().unwrap_or_default().to_string_lossy();
+    let (mut path, mut number) = (wanted.to_owned(), 1);
+    while path.symlink_metadata().is_ok() && !fs::read(&path).is_ok_and(|it| it == text.as_bytes())
+    {
+        number += 1;
+        path = wanted.with_file_name(format!("{stem}-{number}.scenario"));
+    }
+    path
 }
 
 /// What a file that is simply written may be read by; the system takes its umask from it.

@@ -6,6 +6,7 @@
 //! Deliberately does not know: how a report or a page looks.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::{BufWriter, Write},
     path::{Path, PathBuf},
@@ -27,6 +28,8 @@ pub(super) struct Outputs<'a> {
     has_trace_of_a_failure: bool,
     /// The `--history` file, once the first run has ended.
     histories: Option<BufWriter<File>>,
+    /// The scenarios that were reported as having no history.
+    without_history: BTreeSet<String>,
 }
 
 /// A page for each run that failed, and one that lists all runs.
@@ -54,7 +57,13 @@ impl<'a> Outputs<'a> {
         for (option, path) in asked.into_iter().filter_map(|(it, path)| Some((it, path?))) {
             can_be_written(path).map_err(|error| failed(option, path, &error).into_bad_input())?;
         }
-        Ok(Self { options, pages, has_trace_of_a_failure: false, histories: None })
+        Ok(Self {
+            options,
+            pages,
+            has_trace_of_a_failure: false,
+            histories: None,
+            without_history: BTreeSet::new(),
+        })
     }
 
     /// Writes that there was no run, in place of what earlier ones have left.
@@ -76,6 +85,13 @@ impl<'a> Outputs<'a> {
         histories: &[History],
     ) -> Result<(), CommandFailed> {
         let Some(path) = &self.options.history else { return Ok(()) };
+        if histories.is_empty() && self.without_history.insert(subject.scenario.clone()) {
+            eprintln!(
+                "warning: --history: {} recorded no client operations; a scenario needs a \
+                 `traffic:` line and a running cluster for that",
+                subject.scenario
+            );
+        }
         let mut append = || {
             let file = match &mut self.histories {
                 Some(file) => file,

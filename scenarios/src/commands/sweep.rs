@@ -14,7 +14,7 @@ use chaos::{
 
 use simulator::determinism::wall_time;
 
-use super::{CommandFailed, save};
+use super::{CommandFailed, free_path, save};
 use crate::{
     cli::Sweep,
     faults::{Fault, Place, ScheduledFault},
@@ -149,6 +149,7 @@ fn keep(
     let name = entry.name.rsplit('/').next().unwrap_or_default();
     let name = name.trim_end_matches(".scenario");
     let file = options.out.join(format!("sweep-{name}-{index}.scenario"));
+    let file = free_path(&file, &scenario.to_string());
     save(&file, &scenario.to_string()).map_err(|error| {
         CommandFailed::Cannot(format!("error: failed to write {}: {error}", file.display()))
     })?;

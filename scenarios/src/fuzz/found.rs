@@ -30,6 +30,9 @@ pub struct Found {
     pub lines: usize,
     /// Whether an earlier campaign saved the file. Such a file is never changed.
     pub is_saved: bool,
+    /// Whether the time for shrinking was used up before this failure's turn.
+    #[serde(default)]
+    pub shrink_skipped: bool,
 }
 
 /// The file that a failing seed is written to.
@@ -95,6 +98,15 @@ impl Found {
             ..Attempt::default()
         };
         let (scenario, reproduce) = (format!("fuzz-{seed}.scenario"), "scenarios run x".to_owned());
-        Self { attempt, scenario, faults: 1, tried: 0, reproduce, lines: 5, is_saved: false }
+        Self {
+            attempt,
+            scenario,
+            faults: 1,
+            tried: 0,
+            reproduce,
+            lines: 5,
+            is_saved: false,
+            shrink_skipped: false,
+        }
     }
 }

@@ -11,7 +11,7 @@ use simulator::determinism::wall_time;
 use super::{generator::Generator, remembered::Remembered, worker::arguments_of};
 use crate::{
     cli::Fuzz,
-    commands::{CommandFailed, save_report},
+    commands::{CommandFailed, free_path, save_report},
     fuzz::{
         Attempt,
         coverage::Coverage,
@@ -37,6 +37,8 @@ pub(super) struct Campaign<'a> {
     pub(super) found: Vec<Found>,
     /// The scenario text of each of these failures, by seed.
     pub(super) texts: BTreeMap<u64, String>,
+    /// The scenario files that this command has written, by seed. It replaces no others.
+    files: BTreeMap<u64, PathBuf>,
     pub(super) known: Vec<KnownCause>,
     pub(super) remembered: Remembered,
     pub(super) state: ShardState,
@@ -69,6 +71,7 @@ impl<'a> Campaign<'a> {
             generator,
             found: Vec::new(),
             texts: BTreeMap::new(),
+            files: BTreeMap::new(),
             known: Vec::new(),
             remembered: Remembered::in_folder(&options.out),
             state: ShardState::Running,
@@ -180,7 +183,7 @@ impl<'a> Campaign<'a> {
             return Ok(()); // The file has a smaller one.
         }
         let saved = self.remembered.scenario(seed).filter(|_| answer.is_remembered).cloned();
-        let (file, is_saved) = (found::file(&self.options.out, seed), saved.is_some());
+        let is_saved = saved.is_some();
         let scenario = match saved {
             // As it is, with what people have written into it.
             Some(saved) => {
@@ -194,6 +197,7 @@ impl<'a> Campaign<'a> {
                 made_up
             }
         };
+        let file = self.file_of(seed);
         let found = Found {
             scenario: file.to_string_lossy().into_owned(),
             faults: faults(&scenario),
@@ -203,6 +207,7 @@ impl<'a> Campaign<'a> {
             attempt: Attempt { coverage: Coverage::default(), ..answer.attempt },
             lines: lines(&scenario),
             is_saved,
+            shrink_skipped: false,
         };
         self.announce(found)
     }
@@ -233,10 +238,25 @@ impl<'a> Campaign<'a> {
         scenario: String,
         page: Option<&str>,
     ) -> Result<(), CommandFailed> {
-        let file = found::file(&self.options.out, seed);
-        save_report(&file, &scenario)?;
+        let usual = found::file(&self.options.out, seed);
+        let file = self.files.entry(seed).or_insert_with(|| free_path(&usual, &scenario));
+        save_report(file, &scenario)?;
         self.texts.insert(seed, scenario);
-        page.map_or(Ok(()), |page| save_report(&file.with_extension("html"), page))
+        page.map_or(Ok(()), |page| self.write_page(seed, page))
+    }
+
+    /// Writes a page beside the scenario of its seed.
+    pub(super) fn write_page(&self, seed: u64, page: &str) -> Result<(), CommandFailed> {
+        let (usual, file) = (found::file(&self.options.out, seed), self.file_of(seed));
+        // The worker that rendered the page assumed the usual name.
+        let [usual, actual] =
+            [&usual, &file].map(|it| it.file_name().unwrap_or_default().to_string_lossy());
+        save_report(&file.with_extension("html"), &page.replace(&*usual, &actual))
+    }
+
+    /// The file with the scenario of a failed seed.
+    pub(super) fn file_of(&self, seed: u64) -> PathBuf {
+        self.files.get(&seed).cloned().unwrap_or_else(|| found::file(&self.options.out, seed))
     }
 
     /// The scenario of a failed seed, as it is saved.

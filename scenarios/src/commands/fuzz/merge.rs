@@ -43,8 +43,12 @@ pub(in crate::commands) fn merge(options: &Merge) -> Result<Verdict, CommandFail
     campaign.learn_known_causes()?;
     campaign.join(results);
     campaign.save_examples()?;
+    // Shrinking takes minutes, and a job's time limit may kill the merge before it ends.
+    write_reports(&campaign, &options.out)?;
     campaign.make_smaller()?;
     write_reports(&campaign, &options.out)?;
+    ci::publish_summary(&options.out, &summary::campaign_page(&campaign.shown()))?;
+    eprintln!("the reports are in {}: begin with summary.md or index.html", options.out.display());
     campaign.conclude()?.exit()
 }
 
@@ -61,6 +65,7 @@ fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandF
         json: merge.json,
         no_shrink: merge.no_shrink,
         shrink_for: merge.shrink_for,
+        shrink_total: merge.shrink_total,
         require_coverage: merge.require_coverage || shared.require_coverage,
         ..shared
     })
@@ -87,22 +92,15 @@ impl Campaign<'_> {
         let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {
             let seed = example.attempt.seed;
-            let (file, scenario) = (found::file(&self.options.out, seed), self.scenario_of(seed)?);
-            let there = self.remembered.scenario(seed);
-            if there.is_some_and(|there| there.run_as.known.is_some() && *there != scenario) {
-                return Err(CommandFailed::BadInput(format!(
-                    "error: {} is marked as known to fail, and seed {seed} failed with another \
-                     cause: rename the file, or choose another --out",
-                    file.display()
-                )));
-            }
-            // A file that is already there keeps its comments.
-            if there != Some(&scenario) {
-                save_report(&file, &scenario.to_string())?;
+            let scenario = self.scenario_of(seed)?;
+            // A saved file that is already there keeps its name and its comments.
+            if !example.is_saved || self.remembered.scenario(seed) != Some(&scenario) {
+                self.write(seed, scenario.to_string(), None)?;
             }
             if let Some(page) = self.page_of(&example, scenario.to_string())? {
-                save_report(&file.with_extension("html"), &page)?;
+                self.write_page(seed, &page)?;
             }
+            let file = self.file_of(seed);
             for found in self.found.iter_mut().filter(|found| found.attempt.seed == seed) {
                 found.scenario = file.to_string_lossy().into_owned();
                 found.reproduce = found::reproduce(&file, seed, self.options.planted);
@@ -129,12 +127,12 @@ impl Campaign<'_> {
 fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandFailed> {
     let shown = campaign.shown();
     let link = |seed| {
-        let page = found::file(Path::new("found"), seed).with_extension("html");
+        let page =
+            Path::new("found").join(campaign.file_of(seed).file_name()?).with_extension("html");
         folder.join(&page).exists().then(|| page.to_string_lossy().into_owned())
     };
     save_report(&folder.join("index.html"), &index::campaign_page(&shown, link))?;
     save_report(&folder.join("report.json"), &format!("{:#}\n", show::document(&shown)))?;
-    ci::publish_summary(folder, &summary::campaign_page(&shown))?;
-    eprintln!("the reports are in {}: begin with summary.md or index.html", folder.display());
-    Ok(())
+    save_report(&folder.join("summary.md"), &summary::campaign_page(&shown))?;
+    campaign.report()
 }

@@ -52,6 +52,9 @@ impl Campaign<'_> {
     /// Writes the result for `scenarios merge` as it stands.
     pub(super) fn save_result(&self) -> Result<(), CommandFailed> {
         let Role::Shard { folder, suite } = &self.role else { return Ok(()) };
+        if !self.options.wants_result.0 {
+            return Ok(());
+        }
         let seeds = by_cause(&self.found).into_iter().map(|group| group.example.attempt.seed);
         let examples = seeds.filter_map(|seed| Some((seed, self.texts.get(&seed)?.clone())));
         let result = ShardResult {

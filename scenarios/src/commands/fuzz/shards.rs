@@ -30,6 +30,12 @@ pub(super) enum Problem {
     Duplicate { shard: String, first: PathBuf, second: PathBuf },
     #[error("shard {0} is missing; add its folder, or run it again")]
     Missing(String),
+    #[error(
+        "shards {first} to {last} of {count} are missing; add their folders, or run them again"
+    )]
+    MissingRange { first: u64, last: u64, count: u64 },
+    #[error("{path} claims to be shard {shard}/{count}, which cannot exist; run that shard again")]
+    InvalidNumber { path: PathBuf, shard: u64, count: u64 },
     #[error("shard {shard} is incomplete: {why}")]
     Incomplete { shard: String, why: &'static str },
 }
@@ -75,6 +81,10 @@ impl Shards {
             fs::read(&path).map_err(|source| Problem::Unreadable { path: path.clone(), source })?;
         let result: ShardResult = serde_json::from_slice(&bytes)
             .map_err(|source| Problem::Damaged { path: path.clone(), source })?;
+        if !(1..=result.shards).contains(&result.shard) {
+            let (shard, count) = (result.shard, result.shards);
+            return Err(Problem::InvalidNumber { path, shard, count }.into());
+        }
         if result.build != own {
             return Err(
                 Problem::OtherBuild { path, build: result.build, own: own.to_owned() }.into()
@@ -97,23 +107,31 @@ impl Shards {
 
     fn check_completeness(&mut self) {
         let count = self.first().map_or(0, |result| result.shards);
-        for number in 1..=count {
-            let shard = format!("{number}/{count}");
-            let why = match self.results.get(&number).map(|(_, result)| result.state) {
-                None => {
-                    self.problems.push(Problem::Missing(shard));
-                    continue;
-                }
-                Some(ShardState::Finished) => continue,
-                Some(ShardState::Running) => "it was killed or is still running; run it to its end",
-                Some(ShardState::StoppedBySignal) => "a signal stopped it; run it again",
-                Some(ShardState::StoppedAtFirstFailure) => {
+        let mut previous = 0;
+        for (&number, (_, result)) in &self.results {
+            self.problems.extend(missing(previous, number - 1, count));
+            previous = number;
+            let why = match result.state {
+                ShardState::Finished => continue,
+                ShardState::Running => "it was killed or is still running; run it to its end",
+                ShardState::StoppedBySignal => "a signal stopped it; run it again",
+                ShardState::StoppedAtFirstFailure => {
                     "it stopped at its first failure; run it with --keep-going"
                 }
-                Some(ShardState::NothingTested) => "no run ended in its time; give a longer --for",
+                ShardState::NothingTested => "no run ended in its time; give a longer --for",
             };
-            self.problems.push(Problem::Incomplete { shard, why });
+            self.problems.push(Problem::Incomplete { shard: format!("{number}/{count}"), why });
         }
+        self.problems.extend(missing(previous, count, count));
+    }
+}
+
+/// The problem that the shards after `previous`, up to and including `last`, are missing.
+fn missing(previous: u64, last: u64, count: u64) -> Option<Problem> {
+    match last - previous {
+        0 => None,
+        1 => Some(Problem::Missing(format!("{last}/{count}"))),
+        _ => Some(Problem::MissingRange { first: previous + 1, last, count }),
     }
 }
 
@@ -198,6 +216,26 @@ mod tests {
             let other = problems(&[json(&other)]);
             assert!(matches!(other[..], [Problem::OtherCampaign { .. }, Problem::Missing(_)]));
         }
+    }
+
+    #[test]
+    fn a_shard_number_outside_the_campaign_is_rejected() {
+        for (shard, shards) in [(1, 0), (0, 2), (3, 2)] {
+            let found = problems(&[json(&ShardResult { shards, ..result(shard) })]);
+            assert!(matches!(found[..], [Problem::InvalidNumber { .. }, Problem::Missing(_)]));
+        }
+    }
+
+    #[test]
+    fn consecutive_missing_shards_are_one_problem() {
+        let only = ShardResult { shards: 100_000, ..result(2) };
+        let results = BTreeMap::from([(2, (PathBuf::new(), only))]);
+        let mut shards = Shards { results, problems: Vec::new() };
+        shards.check_completeness();
+        assert!(matches!(
+            shards.problems[..],
+            [Problem::Missing(_), Problem::MissingRange { first: 3, last: 100_000, .. }]
+        ));
     }
 
     #[test]

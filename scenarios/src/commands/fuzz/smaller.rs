@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use simulator::determinism::wall_time;
+
 use super::{
     campaign::{Campaign, no_process},
     worker::arguments_of,
@@ -18,34 +20,36 @@ use crate::{
         smaller::{Limits, Smallest, make_smaller},
     },
     scenario::{RunAs, Scenario},
+    show::short,
     stop_signal,
 };
 
 /// Smaller scenarios that are tried for one failure.
 const SHRINK_TRIES: u32 = 200;
 
+/// With less than this left of `--shrink-total`, no further cause is shrunk.
+const MIN_TIME_LEFT: Duration = Duration::from_secs(1);
+
 impl Campaign<'_> {
-    /// Shrinks the example of each cause, one after the other.
+    /// Shrinks the example of each cause, one after the other, until `--shrink-total` is used up.
     pub(super) fn make_smaller(&mut self) -> Result<(), CommandFailed> {
         if self.options.no_shrink {
             return Ok(());
         }
         let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
+        let deadline = wall_time() + self.options.shrink_total.duration();
         for found in examples {
             // What was lost once is lost each time.
             let was_small = found.is_saved || found.tried > 0;
             if found.attempt.lost || was_small || stop_signal::received().is_some() {
                 continue;
             }
-            let Smallest { scenario, answer, tried } = self.smaller_than(&found)?;
-            let mut shrunk = Found { tried, ..found };
-            if let Some(answer) = answer {
-                let scenario = written(&scenario, &answer.attempt, self.options.planted, true);
-                self.write(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
-                (shrunk.faults, shrunk.lines) = (faults(&scenario), lines(&scenario));
-                // What is told at the end is of the file that is left.
-                shrunk.attempt = answer.attempt;
-            }
+            let left = deadline.saturating_sub(wall_time());
+            let shrunk = if left < MIN_TIME_LEFT {
+                Found { shrink_skipped: true, ..found }
+            } else {
+                self.shrink(found, left.min(self.options.shrink_for.duration()))?
+            };
             let seed = shrunk.attempt.seed;
             if let Some(found) = self.found.iter_mut().find(|it| it.attempt.seed == seed) {
                 *found = shrunk;
@@ -55,14 +59,25 @@ impl Campaign<'_> {
         Ok(())
     }
 
-    fn smaller_than(&mut self, found: &Found) -> Result<Smallest, CommandFailed> {
-        let (seed, time) = (found.attempt.seed, self.options.shrink_for);
-        let limits = Limits {
-            tries: SHRINK_TRIES,
-            time: time.duration(),
-            run: Duration::from_secs(self.options.limit_s),
-        };
-        eprintln!("seed {seed}: making it smaller, for {time} at most");
+    /// Shrinks one failure for at most `time`, and saves the smaller scenario.
+    fn shrink(&mut self, found: Found, time: Duration) -> Result<Found, CommandFailed> {
+        let Smallest { scenario, answer, tried } = self.smaller_than(&found, time)?;
+        let mut shrunk = Found { tried, shrink_skipped: false, ..found };
+        if let Some(answer) = answer {
+            let scenario = written(&scenario, &answer.attempt, self.options.planted, true);
+            self.write(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
+            (shrunk.faults, shrunk.lines) = (faults(&scenario), lines(&scenario));
+            // What is told at the end is of the file that is left.
+            shrunk.attempt = answer.attempt;
+        }
+        Ok(shrunk)
+    }
+
+    fn smaller_than(&mut self, found: &Found, time: Duration) -> Result<Smallest, CommandFailed> {
+        let seed = found.attempt.seed;
+        let limits =
+            Limits { tries: SHRINK_TRIES, time, run: Duration::from_secs(self.options.limit_s) };
+        eprintln!("seed {seed}: making it smaller, for {} at most", short(time));
         let saved = self.scenario_of(seed)?;
         let scenario = Scenario { story: Vec::new(), run_as: RunAs::default(), ..saved };
         let arguments = arguments_of(self.options);

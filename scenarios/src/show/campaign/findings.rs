@@ -29,6 +29,12 @@ impl Failure {
         if found.tried > 0 {
             details.push(format!("smallest of {} tried: {} faults", found.tried, found.faults));
         }
+        if found.shrink_skipped {
+            details.push(
+                "not shrunk: --shrink-total was used up; run `scenarios shrink` on the file"
+                    .to_owned(),
+            );
+        }
         Self {
             name: format!("seed {}", attempt.seed),
             verdict: attempt.symptom.verdict.clone(),
@@ -145,7 +151,7 @@ impl Campaign<'_> {
             causes => parts.push(format!("{causes} causes")),
         }
         if tally.known > 0 {
-            parts.push(format!("{} more with a known cause", tally.known));
+            parts.push(format!("{} with a known cause", tally.known));
         }
         if let Some(merged) = self.merged {
             let (failed, runs) = (merged.suite.failed.len(), merged.suite.runs);
