@@ -152,6 +152,8 @@ fn downgrade_schema(schema: &mut Value, revision: u32) {
         });
         if let Some(parent) = parent.and_then(Value::as_object_mut) {
             parent.remove(PRESERVE_UNKNOWN);
+            // Only a field that preserves unknown fields may omit its type.
+            parent.insert("type".to_owned(), json!("object"));
             parent.get_mut("properties").and_then(Value::as_object_mut).map(|it| it.remove(name));
         }
     }
@@ -197,10 +199,14 @@ fn lost_fields(before: &Value, now: &Value, revision: u32) -> Option<Value> {
 mod tests {
     use super::*;
 
+    fn current_schema() -> Value {
+        let crd = operator::api::crds().into_iter().find(|crd| crd.name_any() == CRD_NAME);
+        json!(crd)["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take()
+    }
+
     #[test]
     fn every_listed_field_is_in_the_current_crd_and_not_in_the_oldest() {
-        let crd = operator::api::crds().into_iter().find(|crd| crd.name_any() == CRD_NAME);
-        let current = json!(crd)["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take();
+        let current = current_schema();
         let mut oldest = current.clone();
         downgrade_schema(&mut oldest, PRUNED[0].0);
         for field in pruned_fields(0) {
@@ -210,6 +216,24 @@ mod tests {
             assert!(oldest.pointer(&pointer).is_none(), "{field}");
         }
         assert!(oldest["properties"]["spec"].get(PRESERVE_UNKNOWN).is_none());
+    }
+
+    fn is_structural(schema: &Value) -> bool {
+        let mut children = schema["properties"].as_object().into_iter().flat_map(|it| it.values());
+        let is_untyped = |key| schema[key] == true;
+        (schema["type"].is_string()
+            || is_untyped(PRESERVE_UNKNOWN)
+            || is_untyped("x-kubernetes-int-or-string"))
+            && children.all(is_structural)
+    }
+
+    #[test]
+    fn every_revision_has_a_structural_schema() {
+        for (revision, _) in PRUNED {
+            let mut schema = current_schema();
+            downgrade_schema(&mut schema, revision);
+            assert!(is_structural(&schema), "{revision}");
+        }
     }
 
     #[test]
