@@ -86,7 +86,7 @@ fields:
       - {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: In, values: [linux]}]}]}}}
     opaque: true
   podTemplate.imagePullSecrets: {valid: [[{name: registry}]]}
-  podTemplate.nodeSelector: {valid: [{kubernetes.io/os: linux}, {kubernetes.io/arch: amd64}]}
+  podTemplate.nodeSelector: {valid: [{beta.kubernetes.io/os: linux}, {kubernetes.io/arch: amd64}]}
   podTemplate.priorityClassName: {valid: [databases], prepare: [priority-class]}
   podTemplate.securityContext: {valid: [{runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}], opaque: true}
   podTemplate.tolerations:
@@ -101,7 +101,7 @@ fields:
     valid: [[{key: dedicated, operator: Exists}]]
     excludes: [podTemplate.tolerations]
     tolerates: true
-  podTemplate.spec.nodeSelector: {valid: [{kubernetes.io/os: linux}], excludes: [podTemplate.nodeSelector], odds: 0.03}
+  podTemplate.spec.nodeSelector: {valid: [{kubernetes.io/arch: amd64}], excludes: [podTemplate.nodeSelector], odds: 0.03}
   podTemplate.spec.containers:
     valid: [[{name: etcd, env: [{name: GOGC, value: "50"}]}]]
     invalid: [[{name: etcd, image: busybox}], [{name: etcd, env: [{name: ETCD_NAME, value: other}]}]]

@@ -112,6 +112,10 @@ impl Request {
             }
     }
 
+    fn is_open(&self) -> bool {
+        self.rejected_at.is_none() || self.kind == Kind::Restore && !self.is_withdrawn
+    }
+
     fn allows(&self, loss: &Loss) -> bool {
         self.floor.is_none_or(|floor| loss.oldest.revision > floor.revision)
     }
@@ -147,9 +151,12 @@ impl Requests {
 
     /// Whether a request can still take effect, so that clients cannot rely on their writes.
     pub(crate) fn any_open(&self) -> bool {
-        self.0
-            .iter()
-            .any(|it| it.rejected_at.is_none() || it.kind == Kind::Restore && !it.is_withdrawn)
+        self.0.iter().any(Request::is_open)
+    }
+
+    /// Whether an in-place restore can still replace the cluster.
+    pub(crate) fn awaits_restore(&self) -> bool {
+        self.0.iter().any(|it| it.kind == Kind::Restore && it.done_at.is_none() && it.is_open())
     }
 
     /// A fault has destroyed data, so the copies that the floors rely on may be gone.

@@ -18,7 +18,9 @@ const INVALID: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
-const REJECTED_FOR_STATE: [&str; 5] = [
+const REJECTED_FOR_STATE: [&str; 6] = [
+    // Of `CertificatesValid`, as when TLS is switched off while there are EtcdUsers.
+    "Refused",
     "UpgradePathRefused",
     "DowngradeRefused",
     "VolumeShrinkRefused",

@@ -23,8 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A dead end counts once it has lasted this long. The operator offers a recovery a minute after quorum is lost.
 const DEAD_END_AFTER: Duration = Duration::from_secs(150);
 
-/// Reasons of the `Degraded` condition while no majority answers and no recovery has started.
-const WITHOUT_QUORUM: [&str; 2] = ["QuorumLost", "MembershipUnknown"];
+/// Reasons of the `Degraded` condition while no majority answers.
+const WITHOUT_QUORUM: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
 /// The result of one poll.
 enum Progress {

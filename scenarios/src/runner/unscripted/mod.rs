@@ -83,6 +83,8 @@ impl Run<'_> {
         let object = self.patiently(async |user, cluster| user.cluster_object(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
         let violations = self.oracles.judge(look, !self.faults.is_over(), self.user.now());
+        // The invariants accept one new cluster ID per count, and a restore may start long after its request.
+        self.went_back += u32::from(self.oracles.requests.awaits_restore());
         let is_serving = self.oracles.is_serving(look.at);
         let is_there = look.resource.is_some() || !look.others.is_empty();
         if is_serving && is_there && self.traffic.is_none() && !self.oracles.requests.any_open() {

@@ -1,4 +1,4 @@
-//! Recognises the user's requests that may lose writes, and works out the revision that each has to reach.
+//! Recognizes the user's requests that may lose writes, and works out the revision that each has to reach.
 
 use operator::identity::{RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION};
 use serde_json::Value;
