@@ -8,6 +8,7 @@
 mod edits;
 mod mishaps;
 mod moves;
+mod triggers;
 mod upkeep;
 
 use std::time::Duration;
@@ -19,6 +20,7 @@ use chaos::{
 use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::Reach};
 
+use self::triggers::{Resizes, UNLIKELY_KEPT};
 use super::swarm::Swarm;
 use crate::{
     faults::{Fault, Place, ScheduledFault},
@@ -48,6 +50,8 @@ pub const UPGRADES: [EtcdVersion; 2] =
 
 /// A story that is made up as it goes.
 pub struct Story {
+    /// How the step that is being written changes the number of members.
+    resizes: Resizes,
     random: SmallRng,
     swarm: Swarm,
     /// What has been told so far of what the user wants.
@@ -83,6 +87,7 @@ impl Story {
         // It is there, or about to be.
         let _ = told.tell(&CREATE.once());
         Self {
+            resizes: Resizes::default(),
             random,
             swarm,
             told,
@@ -161,9 +166,11 @@ impl Story {
             Instruction::Do(Action::User(deed)) if deed.is(&SCALE) => Some(deed.number()),
             _ => None,
         });
-        let least = sizes.chain([before]).min().unwrap_or(0);
+        let least = sizes.clone().chain([before]).min().unwrap_or(0);
+        self.resizes = Resizes { grows: sizes.max() > Some(before), shrinks: least < before };
         let count = self.random.random_range(1..=4);
         let mut instructions = self.strikes(count, Duration::from_secs(20), true, least >= 3);
+        self.resizes = Resizes::default();
         instructions.extend(edits);
         self.settle(&mut instructions, true);
         Step { title: format!("change {number}"), instructions }
@@ -243,11 +250,14 @@ impl Story {
     ) -> Vec<Instruction> {
         let mut may_lose_data = one_may_lose_data;
         let mut strikes = Vec::new();
-        for _ in 0..count * 4 {
+        for _ in 0..count * 8 {
             let Some(strike) = self.swarm.strike(within) else {
                 break;
             };
             if strike.fault.target().is_some() && !members || !self.may_go(&strike.fault) {
+                continue;
+            }
+            if !self.resizes.will_trigger(&strike) && !self.random.random_bool(UNLIKELY_KEPT) {
                 continue;
             }
             if strike.fault.row().destroys_data && !std::mem::take(&mut may_lose_data) {
