@@ -29,7 +29,7 @@ const WITHOUT_QUORUM: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recoverin
 /// The result of one poll.
 enum Progress {
     Done,
-    /// What is still missing.
+    /// The part of the expectation that is not met yet.
     Waiting(String),
     /// The expectation cannot come true, for a reason that the conditions give and that is not the operator's fault.
     DeadEnd(String),
@@ -94,7 +94,10 @@ impl Run<'_> {
         let began = self.user.elapsed();
         self.poll(expectation, async |run| {
             let (look, resource) = run.seen()?;
-            if look.members_agree(resource.wanted).is_err() {
+            // While it rejects the spec, the operator does not finish a resize or a join.
+            let keeps_members = spec::rejection(&run.oracles.object).is_some()
+                && look.pods.iter().all(|pod| pod.ready);
+            if !keeps_members && look.members_agree(resource.wanted).is_err() {
                 return Ok(run.dead_end(look, resource).unwrap_or_else(|| stuck(resource)));
             }
             let is_served =
