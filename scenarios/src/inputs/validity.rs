@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{Field, Table, document, placeholder};
 
-/// What the table says about a spec. Of several values, the greatest counts.
+/// The validity of a spec according to the table. The worst field decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Validity {
     /// Every value is listed as valid, and every rule between fields holds.

@@ -10,7 +10,7 @@ use crate::inputs::placeholder;
 /// The user does not run the same advice again sooner than this.
 const REPEAT_DELAY: Duration = Duration::from_secs(90);
 
-/// What one condition recommends.
+/// The commands that one condition recommends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Advice {
     /// `kubectl annotate`. The value may contain placeholders.

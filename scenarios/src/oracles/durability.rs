@@ -121,7 +121,7 @@ impl Request {
     }
 }
 
-/// What one observation says about the open requests.
+/// The state of the open requests in one observation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seen<'a> {
     pub(crate) at: Duration,

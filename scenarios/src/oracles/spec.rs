@@ -41,7 +41,7 @@ pub(crate) fn rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The generation that is rejected, and since when with no fault active. `None` for the time once it was judged.
+    /// The generation that is rejected, and since when with no fault active. The time is `None` once it was checked.
     rejected: Option<(i64, Option<Duration>)>,
     /// The UID of the cluster, and the version that all its members ran while maintenance was not allowed.
     frozen_version: Option<(String, String)>,
@@ -54,7 +54,7 @@ impl SpecOracle {
         self.was_pruned = true;
     }
 
-    /// Judges an observation and the EtcdCluster as JSON.
+    /// Checks an observation and the EtcdCluster as JSON.
     pub(crate) fn judge(
         &mut self,
         look: &Observation,

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::durability::Lineage;
 
-/// What a store holds of one history of a cluster.
+/// The backups and log files that a store holds for one history of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stored {
     /// The highest revision that a complete snapshot and the log after it lead to without a gap.

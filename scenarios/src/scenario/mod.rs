@@ -68,7 +68,7 @@ pub struct Scenario {
     pub traffic: Option<Traffic>,
     /// What is particular about where it takes place.
     pub surroundings: Surroundings,
-    /// Whether actions may overlap in any way. Impossible ones are then skipped, and the oracles judge the run.
+    /// Whether actions may overlap in any way. Impossible ones are then skipped, and the oracles check the run.
     pub unscripted: bool,
     /// What happens, in order.
     pub steps: Vec<Step>,

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::inputs::Yaml;
 
-/// What an unscripted scenario expects once all faults are healed.
+/// An expectation of an unscripted scenario for the time when all faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Oracle {
     /// All members agree and a new client can write, unless no copy of the data is left or a condition rejects the restore.

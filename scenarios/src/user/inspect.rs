@@ -1,4 +1,4 @@
-//! What the oracles read besides observations: a cluster's Kubernetes objects, and the contents of the backup store.
+//! Reads a cluster's Kubernetes objects and the contents of the backup store for the oracles.
 
 use bytes::Bytes;
 use chaos::{fault::Victim, observation::Pod};

@@ -21,7 +21,7 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// What placeholders need from earlier observations: it outlives the cluster and its members.
+/// Values for placeholders from earlier observations. They outlive the cluster and its members.
 #[derive(Debug, Default)]
 pub(super) struct Recalled {
     uid: Option<String>,

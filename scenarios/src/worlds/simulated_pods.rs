@@ -15,6 +15,7 @@ use crate::world::{Done, NAMESPACE, Packets, SimPods, Strike, WorldFailed, lacks
 const SLOWER: Duration = Duration::from_millis(300);
 
 /// The pods of a world.
+#[cfg_attr(target_os = "linux", expect(clippy::large_enum_variant, reason = "a run has only one"))]
 pub enum Pods {
     Simulated(SimPods),
     /// Each is a real etcd.

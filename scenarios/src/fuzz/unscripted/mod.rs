@@ -2,7 +2,7 @@
 //!
 //! Each seed uses a random subset of the rows in the [input table](crate::inputs) and of the kinds of operations, so that
 //! the chosen ones meet each other often (Groce et al., "Swarm Testing", ISSTA 2012). The generator does not predict the
-//! outcome; the [oracles](crate::oracles) judge it.
+//! outcome; the [oracles](crate::oracles) check it.
 
 mod ending;
 mod fairness;
@@ -74,7 +74,7 @@ struct Generator {
     slowdown: u64,
     /// How many more operations follow each other within seconds, so that they meet the bootstrap.
     hurried: u32,
-    /// What the faults so far have damaged.
+    /// The damage that the faults have done so far.
     damages: Vec<Damage>,
     cluster: Cluster,
     spec: Spec,

@@ -1,4 +1,4 @@
-//! Runs unscripted scenarios: actions may overlap in any way, and the [oracles](crate::oracles) judge the result.
+//! Runs unscripted scenarios: actions may overlap in any way, and the [oracles](crate::oracles) check the result.
 //!
 //! An action that is impossible at its moment is skipped. Clients keep running through quorum loss. Their history ends only
 //! when the user makes a request that may lose writes, and a new one starts when that request is closed. The ledger client

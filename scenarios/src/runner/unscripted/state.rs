@@ -1,4 +1,4 @@
-//! What the oracles remember during an unscripted run.
+//! The state of the oracles during an unscripted run.
 
 use std::{sync::Arc, time::Duration};
 
@@ -55,7 +55,7 @@ impl Oracles {
         self.last_write().is_some_and(|at| at + RECENT_WRITE > now)
     }
 
-    /// Judges an observation. `now` is its time on the calendar.
+    /// Checks an observation. `now` is its wall-clock time.
     pub(super) fn judge(
         &mut self,
         look: &Observation,

@@ -118,7 +118,7 @@ fn check_manifest(story: &mut Story, deed: &Deed) -> Result<(), String> {
     Ok(())
 }
 
-/// Advice can lose data at any moment, and only the oracles of an unscripted scenario can judge that.
+/// Advice can lose data at any moment, and only the oracles of an unscripted scenario can check that.
 const ABOUT_ADVICE: Row = Row { tell: |story, _| story.is_unscripted(), ..USUAL };
 
 pub(crate) static FOLLOW_ADVICE: Row = Row {

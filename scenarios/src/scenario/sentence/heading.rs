@@ -47,7 +47,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     always(
         "unscripted",
-        "actions may overlap in any way: impossible ones are skipped, and oracles judge every lost write and rejected spec",
+        "actions may overlap in any way: impossible ones are skipped, and oracles check every lost write and rejected spec",
         Statement::Unscripted,
     ),
     always(

@@ -50,7 +50,7 @@ pub enum Statement {
     OwnedPodsOnly,
     /// A setting of the infrastructure.
     Environment(Setting),
-    /// Actions may overlap in any way, and the oracles judge the result.
+    /// Actions may overlap in any way, and the oracles check the result.
     Unscripted,
     Step(String),
     /// The last part begins.
