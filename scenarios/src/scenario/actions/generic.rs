@@ -149,7 +149,7 @@ pub(crate) static IGNORE_ADVICE: Row = Row {
 };
 
 pub(crate) static REPEAT_ADVICE: Row = Row {
-    words: "repeat the last advised command",
+    words: "rerun the last advised command",
     meaning: "the user runs it a second time, whether a condition still recommends it or not",
     act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.repeat_last())),
     ..ABOUT_ADVICE
