@@ -65,6 +65,11 @@ impl Swarm {
         self.allowed.iter().copied().find(|it| it.kind() == name)
     }
 
+    /// Decides whether a fault is kept. This uses the faults' random stream, so it does not change the script.
+    pub(crate) fn keeps(&mut self, probability: f64) -> bool {
+        self.random.random_bool(probability)
+    }
+
     /// The next fault, somewhere in the time to come; `None` when there are no kinds to draw from.
     pub fn strike(&mut self, within: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;

@@ -257,7 +257,7 @@ impl Story {
             if strike.fault.target().is_some() && !members || !self.may_go(&strike.fault) {
                 continue;
             }
-            if !self.resizes.will_trigger(&strike) && !self.random.random_bool(UNLIKELY_KEPT) {
+            if !self.resizes.will_trigger(&strike) && !self.swarm.keeps(UNLIKELY_KEPT) {
                 continue;
             }
             if strike.fault.row().destroys_data && !std::mem::take(&mut may_lose_data) {
