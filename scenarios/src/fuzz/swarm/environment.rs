@@ -21,6 +21,7 @@ pub(crate) fn draw(seed: Seed) -> Environment {
         dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
         latency: span("latency", &[2, 5, 10, 25]),
         nodes: vary(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
+        // Taints are rare, because every spec then needs a toleration.
         tainted: vary(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
         clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
         snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
@@ -75,14 +76,16 @@ mod tests {
     }
 
     #[test]
-    fn each_of_the_eight_dimensions_varies_in_about_half_of_the_seeds() {
+    fn taints_vary_in_one_seed_in_six_and_the_other_dimensions_in_half() {
         let mut settings: Vec<_> = (0..400).flat_map(|seed| draw(Seed(seed)).settings()).collect();
         let mut counts = Vec::new();
         while let Some(kind) = settings.first().map(discriminant) {
             counts.push(settings.extract_if(.., |it| discriminant(it) == kind).count());
         }
         assert_eq!(counts.len(), 8);
-        assert!(counts.iter().all(|count| (160..240).contains(count)), "{counts:?}");
+        counts.sort_unstable();
+        assert!((45..90).contains(&counts[0]), "{counts:?}");
+        assert!(counts[1..].iter().all(|count| (160..240).contains(count)), "{counts:?}");
     }
 
     #[test]
