@@ -1,0 +1,87 @@
+//! The unscripted search through the command line: its manual, its determinism, and the bugs that it has found.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use serde_json::Value;
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate is in the workspace")
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(root().join(path)).expect("a readable file")
+}
+
+fn scenarios(arguments: &[&str]) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_scenarios")).args(arguments).output();
+    String::from_utf8(output.expect("the program starts").stdout).expect("UTF-8")
+}
+
+/// Runs a scenario and returns its JSON report.
+fn run(text: &str, options: &[&str]) -> Value {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(file.path(), text).expect("a writable file");
+    let path = file.path().to_string_lossy();
+    let output = scenarios(&[&["run", "--json", &path], options].concat());
+    let document: Value = serde_json::from_str(&output).expect("a JSON report");
+    document["runs"][0].clone()
+}
+
+#[test]
+fn the_example_in_the_manual_passes() {
+    let page = read("docs/search.md");
+    let example = page.split("```").find(|block| block.starts_with("\nunscripted\n"));
+    let report = run(example.expect("an example"), &["--strict"]);
+    assert_eq!(report["verdict"], "pass", "{report}");
+}
+
+#[test]
+fn a_generated_scenario_has_the_same_trace_in_every_process() {
+    let text = scenarios(&["fuzz", "--generator=unscripted", "--print", "--seed=7", "--seeds=1"]);
+    assert!(text.lines().any(|line| line == "unscripted"), "{text}");
+    let [first, second] = [(); 2].map(|()| run(&text, &["--seed=7"])["trace_hash"].clone());
+    assert!(!first.is_null());
+    assert_eq!(first, second);
+}
+
+#[test]
+fn a_rejected_spec_does_not_have_to_change_the_size() {
+    let text = "unscripted\ncluster demo: size 1, version 3.6.17\nstep \"a\"\ncreate the cluster\nwait 20s\n\
+                patch the spec with {size: 3, version: \"3.5.21\"}\nwait 5s\nexpect the cluster recovers within 1m\n";
+    let report = run(text, &["--strict"]);
+    assert_eq!(report["verdict"], "pass", "{report}");
+}
+
+#[test]
+fn the_track_record_lists_exactly_the_known_failures() {
+    let files = fs::read_dir(root().join("report/found")).expect("the saved scenarios");
+    let known: BTreeSet<PathBuf> = files
+        .map(|file| Path::new("report/found").join(file.expect("a file").file_name()))
+        .filter(|path| read(&path.to_string_lossy()).contains("\nknown to fail: "))
+        .collect();
+    let page = read("docs/track-record.md");
+    let links = page.split("](../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+    let listed: BTreeSet<PathBuf> =
+        links.filter(|link| link.ends_with(".scenario")).map(PathBuf::from).collect();
+    assert!(!known.is_empty());
+    assert_eq!(listed, known);
+}
+
+/// `scenarios ci` runs all saved failures. These show that each oracle can fail.
+#[test]
+fn the_oracles_detect_known_bugs() {
+    for (seed, rule) in [
+        (2_000_011, "a valid spec is never rejected"),
+        (2_000_067, "a rejected request never takes effect later"),
+        (2_000_084, "a recovery or restore keeps the writes that it can reach"),
+    ] {
+        let report = run(&read(&format!("report/found/fuzz-{seed}.scenario")), &[]);
+        assert_eq!(report["verdict"], "safety", "{report}");
+        assert!(report.to_string().contains(rule), "{report}");
+    }
+}
