@@ -33,7 +33,7 @@ pub struct Run {
     /// The share of the runs to make, such as 3/8; the shares together are all of them.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
-    /// Runs at the same time, in the world `sim`; they are told in their order all the same.
+    /// The number of parallel runs in the world `sim`. Results are still printed in order.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub jobs: u32,
     /// Time on the wall after which a run in the world `sim` is a crash, and the next one begins.
@@ -76,7 +76,7 @@ pub struct Run {
     /// Write a table of what came of each scenario, as a page of Markdown; with --as-of.
     #[arg(long, value_name = "FILE", requires = "as_of", value_parser = report_path)]
     pub page: Option<PathBuf>,
-    /// What names the state of the code on that page, such as a commit and a date.
+    /// The version of the code that the page describes, such as a commit and a date.
     #[arg(long, value_name = "TEXT")]
     pub as_of: Option<String>,
     #[command(flatten)]

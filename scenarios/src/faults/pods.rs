@@ -83,7 +83,7 @@ pub(super) static ROWS: &[Row] = &[
         begin: |it| Box::pin(damage(it, Disk::corrupt)),
         ..USUAL
     },
-    // Something that nobody reads is not what was written, and the process goes on. By default, members compare their
+    // Data that no client reads is corrupted, and the process keeps running. By default, members compare their
     // data after an hour at the earliest, when a scripted scenario is over.
     Row {
         words: "flip a bit in the database of <member>",

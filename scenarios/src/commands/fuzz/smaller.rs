@@ -67,7 +67,7 @@ impl Campaign<'_> {
             let scenario = written(&scenario, &answer.attempt, self.options.planted, true);
             self.write(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
             (shrunk.faults, shrunk.lines) = (faults(&scenario), lines(&scenario));
-            // What is told at the end is of the file that is left.
+            // The final report describes the shrunk file.
             shrunk.attempt = answer.attempt;
         }
         Ok(shrunk)

@@ -1,3 +1,5 @@
+//! Tests of the unscripted generator.
+
 use std::{collections::BTreeSet, sync::LazyLock};
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests of which losses each request allows.
+
 use super::*;
 use crate::oracles::ledger::Acknowledged;
 
