@@ -10,7 +10,7 @@ use super::{
     CommandFailed,
     fuzz::arguments,
     run::{planted_of, seed_of},
-    save,
+    save_report,
 };
 use crate::{
     cli::Shrink,
@@ -64,9 +64,7 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
     }
     match &options.out {
         None => print!("{}", smallest.scenario),
-        Some(path) => save(path, &smallest.scenario.to_string()).map_err(|error| {
-            CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
-        })?,
+        Some(path) => save_report(path, &smallest.scenario.to_string())?,
     }
     Ok(Verdict::Pass)
 }

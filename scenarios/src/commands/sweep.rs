@@ -14,7 +14,7 @@ use chaos::{
 
 use simulator::determinism::wall_time;
 
-use super::{CommandFailed, free_path, save};
+use super::{CommandFailed, free_path, save_report};
 use crate::{
     cli::Sweep,
     faults::{Fault, Place, ScheduledFault},
@@ -149,10 +149,9 @@ fn keep(
     let name = entry.name.rsplit('/').next().unwrap_or_default();
     let name = name.trim_end_matches(".scenario");
     let file = options.out.join(format!("sweep-{name}-{index}.scenario"));
-    let file = free_path(&file, &scenario.to_string());
-    save(&file, &scenario.to_string()).map_err(|error| {
-        CommandFailed::Cannot(format!("error: failed to write {}: {error}", file.display()))
-    })?;
+    let text = scenario.to_string();
+    let file = free_path(&file, &text);
+    save_report(&file, &text)?;
     let seed = options.seed.to_string();
     let words = ["scenarios", "run", &file.to_string_lossy(), "--seed", &seed];
     Ok(reproduce::join(&words.map(str::to_owned)))

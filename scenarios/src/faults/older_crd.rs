@@ -15,6 +15,7 @@ use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
 use crate::{
+    inputs::document,
     kubectl::{failed, unless_gone},
     world::{Done, Strike, WorldFailed, lacks},
 };
@@ -189,7 +190,7 @@ fn lost_fields(before: &Value, now: &Value, revision: u32) -> Option<Value> {
         let has_parent = pointer.rsplit_once('/').is_some_and(|(it, _)| now.pointer(it).is_some());
         if has_parent && let (Some(value), None) = (before.pointer(&pointer), now.pointer(&pointer))
         {
-            *field.split('.').fold(&mut patch, |object, name| &mut object[name]) = value.clone();
+            document::set(&mut patch, field, value.clone());
         }
     }
     (!patch.is_null()).then_some(patch)

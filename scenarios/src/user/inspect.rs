@@ -2,9 +2,7 @@
 
 use bytes::Bytes;
 use chaos::{fault::Victim, observation::Pod};
-use futures::{FutureExt, TryStreamExt};
 use kube::api::ListParams;
-use object_store::{ObjectStore, ObjectStoreExt};
 use serde_json::{Value, json};
 
 use super::{
@@ -12,7 +10,10 @@ use super::{
     edits::{Kind, PODS, api},
     failed,
 };
-use crate::{oracles::objects::Settings, world::WorldFailed};
+use crate::{
+    oracles::objects::Settings,
+    world::{WorldFailed, read_files},
+};
 
 const NETWORK_POLICIES: Kind = ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
 
@@ -53,19 +54,9 @@ impl User {
     pub(crate) fn store_objects(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
         if let Some(volume) = self.volume_of_backups() {
-            // An in-memory store answers at once, and has no errors.
-            let files = read_all(&*volume.files()).now_or_never();
-            objects.extend(files.and_then(Result::ok).unwrap_or_default());
+            let files = read_files(&volume.files()).into_iter();
+            objects.extend(files.map(|(file, content)| (file.location.to_string(), content)));
         }
         objects
     }
-}
-
-async fn read_all(store: &dyn ObjectStore) -> object_store::Result<Vec<(String, Bytes)>> {
-    let mut objects = Vec::new();
-    for object in store.list(None).try_collect::<Vec<_>>().await? {
-        let content = store.get(&object.location).await?.bytes().await?;
-        objects.push((object.location.to_string(), content));
-    }
-    Ok(objects)
 }

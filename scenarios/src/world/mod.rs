@@ -26,7 +26,7 @@ use simulator::{
 
 use crate::adapter::Adapter;
 
-pub(crate) use self::store_objects::StoreObject;
+pub(crate) use self::store_objects::{StoreObject, read_files};
 pub use self::{
     calls::Calls,
     pods::SimPods,

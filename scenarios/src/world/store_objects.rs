@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{FutureExt, TryStreamExt};
 use jiff::Timestamp;
-use object_store::{ObjectStore, ObjectStoreExt, PutMode, memory::InMemory, path::Path};
+use object_store::{
+    ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, memory::InMemory, path::Path,
+};
 use simulator::{kubernetes::api::resource::PERSISTENT_VOLUMES, s3::S3};
 
 use super::SimPods;
@@ -58,25 +60,33 @@ impl SimPods {
         let volumes = self.world.with_api(|api| api.list(&PERSISTENT_VOLUMES, None));
         let disks =
             volumes.iter().filter_map(|it| self.runtime.disk(it["metadata"]["name"].as_str()?));
-        let on_volumes = disks.filter_map(|disk| read_volume(disk.files()).now_or_never()?.ok());
-        let mut objects: Vec<_> = in_bucket.chain(on_volumes.flatten()).collect();
+        let on_volumes = disks.flat_map(|disk| objects_on_volume(&disk.files()));
+        let mut objects: Vec<_> = in_bucket.chain(on_volumes).collect();
         objects.sort_by_key(|object| object.modified);
         objects
     }
 }
 
-async fn read_volume(files: Arc<InMemory>) -> object_store::Result<Vec<StoreObject>> {
-    let mut objects = Vec::new();
-    for file in files.list(None).try_collect::<Vec<_>>().await? {
+fn objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
+    let objects = read_files(files).into_iter().map(|(file, content)| {
         let modified = Timestamp::from_microsecond(file.last_modified.timestamp_micros());
-        objects.push(StoreObject {
+        StoreObject {
             key: file.location.to_string(),
-            content: files.get(&file.location).await?.bytes().await?,
+            content,
             modified: modified.unwrap_or_default(),
-            store: Store::Volume(Arc::clone(&files), file.location),
-        });
-    }
-    Ok(objects)
+            store: Store::Volume(Arc::clone(files), file.location),
+        }
+    });
+    objects.collect()
+}
+
+/// Every file of a simulated volume with its content. An in-memory store answers at once, and has no errors.
+pub(crate) fn read_files(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
+    let read = files.list(None).and_then(async |file| {
+        let content = files.get(&file.location).await?.bytes().await?;
+        Ok((file, content))
+    });
+    read.try_collect().now_or_never().and_then(Result::ok).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -88,7 +88,7 @@ impl<'a> State<'a> {
                     &generic::FOLLOW_URGENT_ADVICE,
                     &generic::IGNORE_ADVICE,
                 ];
-                rows.into_iter().position(|row| deed.is(row))
+                rows.into_iter().any(|row| deed.is(row)).then_some(deed)
             }
             _ => None,
         });
@@ -97,8 +97,11 @@ impl<'a> State<'a> {
             checks.any(|it| matches!(it, Instruction::Expect(Expectation::Oracle { oracle, .. }) if *oracle == earlier))
         };
         let is_in_order = match oracle {
-            Oracle::Recovers => matches!(reaction, Some(0 | 1)),
-            Oracle::Converges => reaction == Some(0) && follows(Oracle::Recovers),
+            Oracle::Recovers => reaction.is_some_and(|it| !it.is(&generic::IGNORE_ADVICE)),
+            Oracle::Converges => {
+                reaction.is_some_and(|it| it.is(&generic::FOLLOW_ADVICE))
+                    && follows(Oracle::Recovers)
+            }
             _ => follows(Oracle::Converges),
         };
         if !is_in_order {
