@@ -1,0 +1,32 @@
+//! The reasons why a command of `mutation` fails.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use crate::results::RESULTS;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("cannot read or write {0}: {1}")]
+    File(PathBuf, io::Error),
+    #[error("{0} is not valid Rust: {1}")]
+    Syntax(PathBuf, syn::Error),
+    #[error("{RESULTS} is missing; run `mutation instrument` in this directory first")]
+    NotInstrumented,
+    #[error("{RESULTS} exists, so this directory is instrumented already; use a new clone")]
+    AlreadyInstrumented,
+    #[error("{RESULTS} is damaged ({0}); start again in a new clone")]
+    Results(#[from] serde_json::Error),
+    #[error("cannot run `{0}`: {1}")]
+    Command(String, io::Error),
+    #[error("no command passes without a mutant; run one of them by hand to see why")]
+    NoCommandPasses,
+}
+
+impl Error {
+    pub fn file(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |why| Self::File(path.to_owned(), why)
+    }
+}

@@ -1,0 +1,98 @@
+//! Draws a random sample of mutants and compiles them into the source, behind the run-time switch.
+
+use std::{
+    fs,
+    ops::Range,
+    path::{Path, PathBuf},
+};
+
+use rand::{SeedableRng, rngs::SmallRng, seq::SliceRandom};
+use serde::{Deserialize, Serialize};
+
+use crate::{error::Error, guards};
+
+const SWITCH: &str = include_str!("switch.rs");
+
+/// A guard that always has the same value.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Mutant {
+    pub file: PathBuf,
+    pub line: usize,
+    pub guard: String,
+    pub forced: bool,
+    bytes: Range<usize>,
+}
+
+/// Both mutants of every guard in these files and directories.
+pub fn population(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
+    let mut mutants = Vec::new();
+    for path in paths {
+        if path.is_dir() {
+            let entries = fs::read_dir(path).and_then(|it| it.map(|it| Ok(it?.path())).collect());
+            let mut entries: Vec<PathBuf> = entries.map_err(Error::file(path))?;
+            entries.retain(|it| it.is_dir() || is_product_code(it));
+            entries.sort();
+            mutants.extend(population(&entries)?);
+        } else {
+            mutants.extend(mutants_of(path)?);
+        }
+    }
+    Ok(mutants)
+}
+
+fn is_product_code(file: &Path) -> bool {
+    file.extension().is_some_and(|it| it == "rs") && !file.ends_with("tests.rs")
+}
+
+fn mutants_of(file: &Path) -> Result<Vec<Mutant>, Error> {
+    let source = fs::read_to_string(file).map_err(Error::file(file))?;
+    let guards = guards::find(&source).map_err(|why| Error::Syntax(file.to_owned(), why))?;
+    let both = guards.iter().flat_map(|guard| [(guard, false), (guard, true)]);
+    let mutants = both.map(|(guard, forced)| Mutant {
+        file: file.to_owned(),
+        line: guard.line,
+        guard: source[guard.bytes.clone()].split_whitespace().collect::<Vec<_>>().join(" "),
+        forced,
+        bytes: guard.bytes.clone(),
+    });
+    Ok(mutants.collect())
+}
+
+/// A uniform sample, in source order.
+pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
+    let mut chosen: Vec<usize> = (0..population.len()).collect();
+    chosen.shuffle(&mut SmallRng::seed_from_u64(seed));
+    chosen.truncate(count);
+    chosen.sort_unstable();
+    chosen.into_iter().map(|index| population[index].clone()).collect()
+}
+
+/// Rewrites the files in place. The ID of a mutant is its index in `mutants`.
+pub fn write(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
+    let numbered: Vec<_> = mutants.iter().enumerate().collect();
+    for of_one_file in numbered.chunk_by(|(_, a), (_, b)| a.file == b.file) {
+        edit(&of_one_file[0].1.file, |source| wrap(source, of_one_file))?;
+    }
+    edit(crate_root, |source| format!("{source}\nmod mutation_switch {{\n{SWITCH}}}\n"))
+}
+
+fn edit(file: &Path, change: impl FnOnce(String) -> String) -> Result<(), Error> {
+    let source = fs::read_to_string(file).map_err(Error::file(file))?;
+    fs::write(file, change(source)).map_err(Error::file(file))
+}
+
+/// Wraps each guard in a call of the switch. Line numbers stay the same.
+fn wrap(mut source: String, mutants: &[(usize, &Mutant)]) -> String {
+    let mut insertions = Vec::new();
+    for (id, Mutant { bytes, forced, .. }) in mutants {
+        let call = format!("crate::mutation_switch::guard({id}, {forced}, ");
+        insertions.push((bytes.start, bytes.len(), call));
+        insertions.push((bytes.end, 0, ")".to_owned()));
+    }
+    // Inserting from the end keeps the other offsets valid. At one offset, the call of the longer guard ends up first.
+    insertions.sort_by_key(|(offset, length, _)| (std::cmp::Reverse(*offset), *length));
+    for (offset, _, text) in insertions {
+        source.insert_str(offset, &text);
+    }
+    source
+}

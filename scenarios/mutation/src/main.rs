@@ -1,0 +1,90 @@
+//! Mutation testing with one build for all mutants. `docs/mutation-testing.md` describes the method.
+
+mod error;
+mod guards;
+mod instrument;
+mod results;
+mod stage;
+
+use std::{
+    io,
+    num::NonZeroUsize,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use clap::Parser;
+
+use crate::{
+    error::Error,
+    results::{RESULTS, Results},
+    stage::Limits,
+};
+
+/// Forces guards to be always true or always false, and reports which tests notice
+#[derive(Parser)]
+enum Command {
+    /// Rewrites source files IN PLACE, so that the variable MUTANT activates one mutant. Use it in a temporary clone
+    Instrument {
+        /// The root file of the crate, which gets the switch between mutants
+        #[arg(long)]
+        crate_root: PathBuf,
+        /// The size of the random sample
+        #[arg(long)]
+        mutants: usize,
+        /// The seed of the random sample
+        #[arg(long, default_value = "1")]
+        seed: u64,
+        /// Source files and directories of that crate
+        #[arg(required = true)]
+        paths: Vec<PathBuf>,
+    },
+    /// Runs shell commands, one per line of standard input, against the mutants that have survived so far
+    Stage {
+        /// The name of the stage in the report
+        name: String,
+        /// Commands that run at the same time
+        #[arg(long, default_value = "1")]
+        jobs: NonZeroUsize,
+        /// The most commands to try per mutant [default: all]
+        #[arg(long)]
+        tries: Option<NonZeroUsize>,
+    },
+    /// Prints the outcome of each mutant, and the totals
+    Report,
+}
+
+fn main() -> ExitCode {
+    match run(Command::parse()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(command: Command) -> Result<(), Error> {
+    match command {
+        Command::Instrument { crate_root, mutants, seed, paths } => {
+            if Path::new(RESULTS).exists() {
+                return Err(Error::AlreadyInstrumented);
+            }
+            let population = instrument::population(&paths)?;
+            let mutants = instrument::sample(&population, mutants, seed);
+            instrument::write(&mutants, &crate_root)?;
+            Results { population: population.len(), mutants, stages: Vec::new() }.save()
+        }
+        Command::Stage { name, jobs, tries } => {
+            let mut results = Results::load()?;
+            let lines = io::stdin().lines().collect::<Result<Vec<_>, _>>();
+            let mut commands = lines.map_err(Error::file(Path::new("standard input")))?;
+            commands.retain(|line| !line.trim().is_empty());
+            let limits = Limits { jobs: jobs.get(), tries: tries.map_or(usize::MAX, usize::from) };
+            let stage = stage::run(name, &commands, &results.survivors(), &limits)?;
+            results.stages.push(stage);
+            results.save()
+        }
+        Command::Report => Results::load().map(|results| print!("{results}")),
+    }
+}

@@ -1,0 +1,75 @@
+//! The state of an experiment, which is kept in a file between the stages, and its report.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, fs,
+    io::ErrorKind,
+    path::Path,
+};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{error::Error, instrument::Mutant};
+
+pub const RESULTS: &str = "mutants.json";
+
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Results {
+    /// The number of mutants that the sample was drawn from.
+    pub population: usize,
+    pub mutants: Vec<Mutant>,
+    pub stages: Vec<Stage>,
+}
+
+/// The outcome of one set of commands, for the mutants that earlier stages did not catch.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Stage {
+    pub name: String,
+    /// The mutants that would have changed the value of their guard in a passing command.
+    pub reached: BTreeSet<usize>,
+    /// For each caught mutant, the command that failed.
+    pub caught: BTreeMap<usize, String>,
+}
+
+impl Results {
+    pub fn load() -> Result<Self, Error> {
+        match fs::read(RESULTS) {
+            Ok(json) => Ok(serde_json::from_slice(&json)?),
+            Err(why) if why.kind() == ErrorKind::NotFound => Err(Error::NotInstrumented),
+            Err(why) => Err(Error::File(RESULTS.into(), why)),
+        }
+    }
+
+    pub fn save(&self) -> Result<(), Error> {
+        fs::write(RESULTS, serde_json::to_vec_pretty(self)?)
+            .map_err(Error::file(Path::new(RESULTS)))
+    }
+
+    pub fn survivors(&self) -> Vec<usize> {
+        let is_caught = |id: &usize| self.stages.iter().any(|it| it.caught.contains_key(id));
+        (0..self.mutants.len()).filter(|id| !is_caught(id)).collect()
+    }
+
+    fn outcome(&self, id: usize) -> String {
+        let caught = self.stages.iter().find_map(|it| Some((&it.name, it.caught.get(&id)?)));
+        match caught {
+            Some((stage, command)) => format!("caught by {stage}: {command}"),
+            None if self.stages.iter().any(|it| it.reached.contains(&id)) => "survived".to_owned(),
+            None => "survived; no command changes the value of this guard".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for Results {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (id, Mutant { file, line, guard, forced, .. }) in self.mutants.iter().enumerate() {
+            writeln!(f, "{id:3} {}:{line}: `{guard}` is always {forced}", file.display())?;
+            writeln!(f, "    {}", self.outcome(id))?;
+        }
+        writeln!(f, "{} of {} mutants sampled", self.mutants.len(), self.population)?;
+        for stage in &self.stages {
+            writeln!(f, "{} caught by {}", stage.caught.len(), stage.name)?;
+        }
+        writeln!(f, "{} survived", self.survivors().len())
+    }
+}

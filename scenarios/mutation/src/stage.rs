@@ -1,0 +1,92 @@
+//! Runs a set of commands against the surviving mutants.
+//!
+//! Each command first runs without a mutant, and logs the mutants that would have changed the value of a guard. The commands
+//! are deterministic, so only those mutants can change its result, and only they are tried.
+
+use std::{
+    collections::BTreeSet,
+    ffi::OsStr,
+    fs,
+    process::{Command, Stdio},
+    sync::atomic::{AtomicUsize, Ordering},
+    thread,
+};
+
+use crate::{error::Error, results::Stage};
+
+pub struct Limits {
+    /// Commands that run at the same time.
+    pub jobs: usize,
+    /// The most commands to try per mutant.
+    pub tries: usize,
+}
+
+/// A command that passes without a mutant.
+struct Baseline<'a> {
+    command: &'a str,
+    reached: BTreeSet<usize>,
+}
+
+pub fn run(
+    name: String,
+    commands: &[String],
+    survivors: &[usize],
+    limits: &Limits,
+) -> Result<Stage, Error> {
+    let baselines = in_parallel(commands, limits.jobs, |command| baseline(command))?;
+    eprintln!("{} of {} commands pass without a mutant", baselines.len(), commands.len());
+    if baselines.is_empty() {
+        return Err(Error::NoCommandPasses);
+    }
+    let caught = in_parallel(survivors, limits.jobs, |id| {
+        let reaching = baselines.iter().filter(|it| it.reached.contains(id));
+        for Baseline { command, .. } in reaching.take(limits.tries) {
+            if !passes(command, "MUTANT", id.to_string().as_ref())? {
+                eprintln!("mutant {id} is caught by: {command}");
+                return Ok(Some((*id, (*command).to_owned())));
+            }
+        }
+        Ok(None)
+    })?;
+    let reached = baselines.into_iter().flat_map(|it| it.reached).collect();
+    Ok(Stage { name, reached, caught: caught.into_iter().collect() })
+}
+
+fn baseline(command: &str) -> Result<Option<Baseline<'_>>, Error> {
+    let log = tempfile::NamedTempFile::new().map_err(Error::file(&std::env::temp_dir()))?;
+    if !passes(command, "MUTANT_LOG", log.path().as_ref())? {
+        eprintln!("skipped, because it fails without a mutant: {command}");
+        return Ok(None);
+    }
+    let ids = fs::read_to_string(&log).map_err(Error::file(log.path()))?;
+    Ok(Some(Baseline { command, reached: ids.lines().filter_map(|it| it.parse().ok()).collect() }))
+}
+
+fn passes(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", command]).env_remove("MUTANT").env(variable, value);
+    let status = shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
+    Ok(status.map_err(|why| Error::Command(command.to_owned(), why))?.success())
+}
+
+/// `filter_map` on several threads. The results are in the order of `items`.
+fn in_parallel<'a, T: Sync, R: Send>(
+    items: &'a [T],
+    jobs: usize,
+    work: impl Fn(&'a T) -> Result<Option<R>, Error> + Sync,
+) -> Result<Vec<R>, Error> {
+    let next = AtomicUsize::new(0);
+    let worker = || {
+        let indexes = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        indexes.map_while(|index| Some((index, work(items.get(index)?)))).collect::<Vec<_>>()
+    };
+    let mut results: Vec<_> = thread::scope(|scope| {
+        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(worker)).collect();
+        let finished = workers.into_iter().map(|it| it.join());
+        finished
+            .flat_map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    });
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().filter_map(|(_, result)| result.transpose()).collect()
+}

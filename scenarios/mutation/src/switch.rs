@@ -1,0 +1,32 @@
+// The run-time switch between mutants. `mutation instrument` copies this file into the crate under test.
+
+use std::{
+    env,
+    fs::OpenOptions,
+    io::Write,
+    sync::{LazyLock, Mutex},
+};
+
+static ACTIVE: LazyLock<Option<usize>> = LazyLock::new(|| env::var("MUTANT").ok()?.parse().ok());
+static IS_LOGGING: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
+static LOGGED: Mutex<Vec<usize>> = Mutex::new(Vec::new());
+
+/// The value of a guard: `forced` if this mutant is active, and `original` otherwise.
+pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
+    if forced != original && *IS_LOGGING {
+        log(id);
+    }
+    if *ACTIVE == Some(id) { forced } else { original }
+}
+
+/// Records that the mutant would have changed the value of its guard.
+fn log(id: usize) {
+    let mut logged = LOGGED.lock().expect("no thread panics while it logs");
+    if !logged.contains(&id) {
+        logged.push(id);
+        let path = env::var_os("MUTANT_LOG").expect("the caller has checked the variable");
+        let file = OpenOptions::new().append(true).open(path);
+        let line = format!("{id}\n");
+        file.and_then(|mut file| file.write_all(line.as_bytes())).expect("MUTANT_LOG is writable");
+    }
+}

@@ -1,0 +1,77 @@
+//! A whole experiment on a small program, whose mutants have known outcomes.
+
+use std::{
+    fs,
+    io::Write,
+    path::Path,
+    process::{Command, Output, Stdio},
+};
+
+/// Exits with 0 if its first argument is a majority of the second one, and the third argument says so.
+const PROGRAM: &str = r#"fn main() {
+    let args: Vec<u32> = std::env::args().skip(1).map(|it| it.parse().unwrap()).collect();
+    let (healthy, size) = (args[0], args[1]);
+    let has_quorum = size != 0 && healthy > size / 2;
+    assert_eq!(u32::from(has_quorum), args[2]);
+}
+"#;
+
+fn mutation(directory: &Path, arguments: &str, input: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mutation"));
+    command.args(arguments.split(' ')).current_dir(directory);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("the program starts");
+    // The program may have exited with an error before it reads its input.
+    let _ = child.stdin.take().expect("a pipe").write_all(input.as_bytes());
+    child.wait_with_output().expect("the program ends")
+}
+
+const INSTRUMENT: &str = "instrument --crate-root main.rs --mutants 9 main.rs";
+
+fn instrumented() -> tempfile::TempDir {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    fs::write(directory.path().join("main.rs"), PROGRAM).expect("a writable directory");
+    assert!(mutation(directory.path(), INSTRUMENT, "").status.success());
+    directory
+}
+
+#[test]
+fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
+    let directory = instrumented();
+    let path = directory.path();
+    let rustc =
+        Command::new("rustc").args(["--edition=2024", "main.rs"]).current_dir(path).status();
+    assert!(rustc.expect("rustc is installed").success());
+    // `./main 1 3 1` fails without a mutant too, so it must not catch any.
+    assert!(
+        mutation(path, "stage first --jobs 2", "./main 1 3 1\n\n./main 2 3 1\n").status.success()
+    );
+    assert!(mutation(path, "stage second", "./main 2 3 1\n./main 1 3 0\n").status.success());
+    let report = mutation(path, "report", "").stdout;
+    let expected = "  0 main.rs:4: `size != 0` is always false
+    caught by first: ./main 2 3 1
+  1 main.rs:4: `size != 0` is always true
+    survived; no command changes the value of this guard
+  2 main.rs:4: `healthy > size / 2` is always false
+    caught by first: ./main 2 3 1
+  3 main.rs:4: `healthy > size / 2` is always true
+    caught by second: ./main 1 3 0
+4 of 4 mutants sampled
+2 caught by first
+1 caught by second
+1 survived
+";
+    assert_eq!(String::from_utf8_lossy(&report), expected);
+}
+
+#[test]
+fn a_stage_without_a_passing_command_and_a_second_instrumentation_are_errors() {
+    let directory = instrumented();
+    for (arguments, message) in
+        [("stage broken", "no command passes"), (INSTRUMENT, "instrumented already")]
+    {
+        let output = mutation(directory.path(), arguments, "false\n");
+        assert!(!output.status.success());
+        assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+    }
+}
