@@ -50,6 +50,32 @@ fn a_generated_scenario_has_the_same_trace_in_every_process() {
 }
 
 #[test]
+fn every_prefix_reaches_the_rule_or_action_that_it_names() {
+    let table: Value =
+        serde_saphyr::from_str(&read("scenarios/src/inputs/table.yaml")).expect("YAML");
+    let prefixes = table["prefixes"].as_array().expect("a list");
+    assert!(!prefixes.is_empty());
+    for prefix in prefixes {
+        let lines = prefix["lines"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        let text = format!(
+            "unscripted\ncluster demo: size {}, version 3.6.17\nthe quota follows the volumes\n\
+             traffic: 1 puts and 1 reads per second over 4 keys\nstep \"a\"\ncreate the cluster with {}\n{}\n",
+            prefix["spec"]["size"],
+            prefix["spec"],
+            lines.collect::<Vec<_>>().join("\n")
+        );
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        fs::write(file.path(), &text).expect("a writable file");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
+        let output = command.arg("run").arg(file.path()).env("RUST_LOG", "operator=debug").output();
+        let log = String::from_utf8(output.expect("the program starts").stderr).expect("UTF-8");
+        let name = prefix["reaches"].as_str().expect("a name");
+        let is_logged = |field| log.contains(&format!(" {field}={name:?}"));
+        assert!(is_logged("rule") || is_logged("action"), "`{name}` is not reached by:\n{text}");
+    }
+}
+
+#[test]
 fn a_rejected_spec_does_not_have_to_change_the_size() {
     let text = "unscripted\ncluster demo: size 1, version 3.6.17\nstep \"a\"\ncreate the cluster\nwait 20s\n\
                 patch the spec with {size: 3, version: \"3.5.21\"}\nwait 5s\nexpect the cluster recovers within 1m\n";

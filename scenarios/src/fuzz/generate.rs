@@ -199,11 +199,8 @@ mod tests {
             "back to a moment",
             "a survivor that has fallen behind",
             "everything is lost",
-            "quorum is lost",
             "beside its volumes",
-            "somebody errs",
             "the database is full",
-            "larger and newer",
             "no eviction now",
             "step \"join\"",
             "out and in again",
@@ -212,7 +209,6 @@ mod tests {
             "create an EtcdUser",
             "expect a drill passes",
             "step \"paused\"",
-            "restarts wait",
         ];
         for (row, sign) in signs.into_iter().enumerate() {
             let seeds = (1..=ROUND as u64 * 30).filter(|seed| row_of(*seed) == row);

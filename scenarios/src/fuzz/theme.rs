@@ -69,7 +69,7 @@ const WITH_TLS: Theme = Theme { tls: Some(true), may_switch_tls: false, ..USUAL 
 const WITHOUT_TLS: Theme = Theme { tls: Some(false), may_switch_tls: false, ..USUAL };
 
 /// How many there are: so many seeds are a round.
-pub(super) const ROUND: usize = 18;
+pub(super) const ROUND: usize = 14;
 
 static THEMES: [Theme; ROUND] = [
     // The cluster goes back to its backup in place.
@@ -97,17 +97,8 @@ static THEMES: [Theme; ROUND] = [
         may_upgrade: false,
         ..RESTORES
     },
-    // Most members lose their data at once, and the user approves to go on without it.
-    Theme {
-        middle: |story| Some(story.lose_quorum()),
-        fewest_members: 3,
-        loses_quorum: true,
-        ..USUAL
-    },
     // It is deleted and made again, beside the volumes that it had.
     Theme { end: |story| vec![story.come_again()], volumes: Volumes::Kept, ..WITHOUT_TLS },
-    // Somebody deletes all claims under living pods.
-    Theme { middle: |story| Some(story.err(true)), ..USUAL },
     // Its database reaches the quota.
     Theme {
         begin: |story| {
@@ -120,8 +111,6 @@ static THEMES: [Theme; ROUND] = [
         may_be_filled: false,
         ..USUAL
     },
-    // It gets larger volumes and another version.
-    Theme { middle: |story| story.may_upgrade().then(|| story.renew()), ..USUAL },
     // An edit waits for the disruption budget. Three members have a node each.
     Theme {
         begin: |story| [story.create()].into_iter().chain(story.spend_the_budget()).collect(),
@@ -158,8 +147,6 @@ static THEMES: [Theme; ROUND] = [
     Theme { aside: Some(Aside::Drills), waits_long: true, ..USUAL },
     // It is paused for longer than what was begun may take.
     Theme { middle: |story| Some(story.stay_paused()), fewest_members: 0, ..USUAL },
-    // Restarts wait for the user's approval for as long.
-    Theme { middle: |story| Some(story.await_approval()), ..USUAL },
 ];
 
 impl Theme {

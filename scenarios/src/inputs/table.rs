@@ -24,6 +24,7 @@ pub(crate) struct Table {
     pub(crate) exemptions: BTreeMap<String, String>,
     pub(crate) annotations: BTreeMap<String, Annotation>,
     pub(crate) actions: Vec<OtherAction>,
+    pub(crate) prefixes: Vec<Prefix>,
     /// Alternative scenario lines, by the name that `Field::prepare` uses.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
@@ -106,6 +107,19 @@ pub(crate) struct OtherAction {
     pub(crate) odds: f64,
     /// Spec paths that must be set.
     pub(crate) needs: Vec<String>,
+}
+
+/// Lines that lead to a rare state of the cluster. The random operations of a seed continue from there.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Prefix {
+    /// The planner rule or action that the lines lead to in the default environment.
+    #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
+    pub(crate) reaches: String,
+    /// A patch of the spec that the cluster is created with.
+    pub(crate) spec: Value,
+    /// The lines that follow the creation at once.
+    pub(crate) lines: Vec<String>,
 }
 
 impl Table {

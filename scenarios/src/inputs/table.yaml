@@ -265,6 +265,50 @@ actions:
   - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
   - {lines: [delete all volume claims], odds: 0.05}
 
+# Starts that lead to the planner rules and actions which random operations reach less than once in 500 seeds. One seed in
+# ten begins with one of them. A test runs each, and checks that it reaches what it names.
+prefixes:
+  - reaches: end a second cluster of the first member
+    spec: {size: 1}
+    lines:
+      - wait 100ms
+      - leave old files with any member for 5m
+      - wait 3s
+      - "patch the spec with {size: 3}"
+      - wait 20s
+      - force-delete the volume claim of member 0
+      - wait 1m
+  - reaches: end a wait of new members for each other
+    spec: {size: 5, version: "3.5.21"}
+    lines: [wait 800ms, pause member 3 for 6s, pause member 4 for 6s, wait 15s]
+  - reaches: restart pods that are in the way of a member's
+    spec: {size: 5, version: "3.5.26", image: null, maintenance: null}
+    lines:
+      - wait 10s
+      - take the image registry away for 1m
+      - 'patch the spec with {image: "registry.example.org:5000/mirror/etcd"}'
+      - wait 10s
+      - delete the pod and the volume of member 1
+      - wait 10s
+      - delete the volume claim of member 1
+      - wait 2s
+      - "patch the spec with {image: null}"
+      - wait 10s
+  - reaches: UpdateImage
+    spec: {size: 3, image: null, maintenance: null}
+    lines:
+      - wait 10s
+      - take the image registry away for 1m
+      - 'patch the spec with {image: "registry.example.org:5000/mirror/etcd"}'
+      - wait 10s
+      - delete the volume claim of member 2
+      - wait 2s
+      - "patch the spec with {image: null}"
+      - wait 5s
+  - reaches: clear alarms of corrupt data
+    spec: {size: 3, options: {flags: {corrupt-check-time: 30s}}}
+    lines: [wait 10s, flip a bit in the database of a follower, wait 30s]
+
 # What has to exist before a row's value can work. One line of an entry is chosen per scenario.
 prerequisites:
   external-etcd: [an etcd cluster of 1 runs already, an etcd cluster of 3 runs already]

@@ -38,7 +38,7 @@ impl Story {
         self.act(edits, GROW_VOLUMES.with([Value::Number(self.told.volume + 1)]));
     }
 
-    pub(in crate::fuzz) fn may_upgrade(&self) -> bool {
+    fn may_upgrade(&self) -> bool {
         !self.upgrades.is_empty() && self.runs_version && self.size() > 0
     }
 

@@ -210,7 +210,7 @@ impl Story {
     }
 
     /// A majority is gone with its volumes, and the user follows the advice.
-    pub(in crate::fuzz) fn lose_quorum(&mut self) -> Step {
+    fn lose_quorum(&mut self) -> Step {
         let mut instructions = self.lose_majority();
         self.recover(&mut instructions);
         Step { title: "quorum is lost".to_owned(), instructions }

@@ -1,6 +1,6 @@
 //! What a user does on a day on which he looks after his cluster.
 //!
-//! Owns: keeping the operator from the members, renewing them, an edit that has to wait, and another certificate authority.
+//! Owns: a pause, an edit that waits for the PodDisruptionBudget, and a CA rotation.
 //! Always holds: a wish to be left alone has stood for longer than what was begun may take, before there is anything to do.
 
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::scenario::{
     actions::{
         cluster::LIMIT_MEMORY,
         meddling::DELETE_AUTHORITY,
-        upkeep::{APPROVE, HOLD, PAUSE, RESUME},
+        upkeep::{PAUSE, RESUME},
     },
     slot::Value,
 };
@@ -48,19 +48,6 @@ impl Story {
         Step { title: "paused".to_owned(), instructions }
     }
 
-    /// An edit waits for the user's approval, and things go wrong once he has given it.
-    pub(in crate::fuzz) fn await_approval(&mut self) -> Step {
-        let mut instructions = vec![HOLD.once()];
-        instructions.extend(until_it_counts());
-        // No other edit has this limit.
-        instructions.push(LIMIT_MEMORY.with([Value::Number(768)]));
-        instructions.extend(self.for_a_while());
-        instructions.push(APPROVE.once());
-        instructions.extend(self.strikes(2, Duration::from_secs(10), true, false));
-        self.settle(&mut instructions, true);
-        Step { title: "restarts wait".to_owned(), instructions }
-    }
-
     /// An edit waits, since a member that is never the first to be restarted has a silent kubelet; the next step heals that.
     /// The operator tries to evict, for it goes by containers, which still are ready, and the budget by pods.
     pub(in crate::fuzz) fn spend_the_budget(&mut self) -> Option<Step> {
@@ -71,16 +58,6 @@ impl Story {
         instructions.extend(wait(20_000));
         instructions.extend(named("DisruptionBudgetSpent"));
         Some(Step { title: "no eviction now".to_owned(), instructions })
-    }
-
-    /// Volumes grow and members get another version, while things go wrong.
-    pub(in crate::fuzz) fn renew(&mut self) -> Step {
-        let mut instructions = self.strikes(2, Duration::from_secs(20), true, false);
-        self.grow_volumes(&mut instructions);
-        self.pause(&mut instructions);
-        self.upgrade(&mut instructions);
-        self.settle(&mut instructions, true);
-        Step { title: "larger and newer".to_owned(), instructions }
     }
 
     /// The key of the authority may be known. Members go on restarting for a while, so nothing is to follow but the end.

@@ -7,6 +7,7 @@
 mod ending;
 mod fairness;
 mod operations;
+mod prefix;
 mod spec;
 #[cfg(test)]
 mod tests;
@@ -25,7 +26,7 @@ use super::{
 };
 use crate::{
     faults::Fault,
-    inputs::TABLE,
+    inputs::{Prefix, TABLE},
     scenario::{
         Action, Cluster, Expectation, Instruction, RunAs, Scenario, Span, Step, Surroundings,
         Traffic, parse::instruction, story::Story,
@@ -78,6 +79,7 @@ struct Generator {
     damages: Vec<Damage>,
     cluster: Cluster,
     spec: Spec,
+    prefix: Option<&'static Prefix>,
     /// Checks each line as the parser will.
     story: Story,
     /// Keys of the annotations that the user has set.
@@ -91,7 +93,8 @@ struct Generator {
 impl Generator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &Surroundings) -> Self {
         let mut random = seed.stream("operations");
-        let spec = Spec::draw(&mut seed.stream("spec"), surroundings.environment.tainted);
+        let mut spec = Spec::draw(&mut seed.stream("spec"), surroundings.environment.tainted);
+        let prefix = prefix::draw(&mut seed.stream("prefix"), kinds, &mut spec);
         let cluster = spec.heading();
         let mut story = Story::new(&cluster, true, &surroundings.own);
         story.unscripted = true;
@@ -105,6 +108,7 @@ impl Generator {
             damages: Vec::new(),
             cluster,
             spec,
+            prefix,
             story,
             annotations: BTreeSet::new(),
             prepared: BTreeSet::new(),

@@ -17,6 +17,8 @@ use crate::{
 #[derive(Clone, Copy, Debug)]
 enum Operation {
     Edit,
+    /// An edit that the user takes back, often while the operator is still carrying it out.
+    EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static Annotation),
     /// One of these lines from the table, if the spec has these paths.
@@ -32,8 +34,9 @@ enum Operation {
 }
 
 /// The operations that have no row in the table: the share of seeds that use each, and its weight in such a seed.
-const BUILT_IN: [(Operation, f64, u32); 8] = [
+const BUILT_IN: [(Operation, f64, u32); 9] = [
     (Operation::Edit, 0.9, 6),
+    (Operation::EditAndUndo, 0.4, 2),
     (Operation::Mistake, 0.2, 1),
     (Operation::Fault, 0.85, 6),
     (Operation::LoseData, 0.5, 2),
@@ -51,7 +54,10 @@ impl Generator {
         self.prepare();
         self.push_creation();
         self.change_reaction();
-        self.wait(if self.hurried > 0 { 100 } else { 10_000 * (1 + self.slowdown) });
+        match self.prefix {
+            Some(prefix) => self.push_prefix(prefix),
+            None => self.wait(if self.hurried > 0 { 100 } else { 10_000 * (1 + self.slowdown) }),
+        }
     }
 
     pub(super) fn operate(&mut self) {
@@ -89,6 +95,14 @@ impl Generator {
             Operation::Edit => {
                 let patch = self.spec.edit(&mut self.random);
                 self.push_patch(patch)
+            }
+            Operation::EditAndUndo => {
+                self.perform(Operation::Edit) && {
+                    self.pause();
+                    let patch = self.spec.undo();
+                    self.push_patch(patch);
+                    true
+                }
             }
             Operation::Mistake => {
                 let patch = self.spec.make_mistake(&mut self.random);
@@ -152,7 +166,7 @@ impl Generator {
         self.push(generic::REMOVE_ANNOTATION.with([Value::Text(key.to_owned())]))
     }
 
-    fn push_fault(&mut self, fault: Fault) -> bool {
+    pub(super) fn push_fault(&mut self, fault: Fault) -> bool {
         let damage = fault.row().damage;
         let has_victim = match damage {
             Some(Damage::StoreObject) => {

@@ -17,11 +17,16 @@ const SET_AT_CREATION: f64 = 0.65;
 /// Proposals per edit. Most fail only when the seed uses very few fields.
 const PROPOSALS: usize = 8;
 
+/// An edit picks a field with this weight plus the field's odds, so `size` is edited more often than a label.
+const BASE_WEIGHT: f64 = 0.2;
+
 pub(super) struct Spec {
     /// The spec without the user's current mistake.
     valid: Value,
     /// A path and the invalid value that it has at the moment.
     mistake: Option<(&'static str, Value)>,
+    /// The valid spec before the last edit.
+    previous: Value,
     /// The rows that this seed edits.
     rows: Vec<Row>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
@@ -33,7 +38,8 @@ impl Spec {
     pub(super) fn draw(random: &mut SmallRng, needs_toleration: bool) -> Self {
         let rows = TABLE.fields.iter().filter(|(_, it)| random.random_bool(it.odds())).collect();
         let valid = json!({"storage": {"size": "1Gi"}});
-        let mut spec = Self { valid, mistake: None, rows, needs_toleration: false };
+        let mut spec =
+            Self { valid, mistake: None, previous: Value::Null, rows, needs_toleration: false };
         for path in ["size", "version", "storage.retentionPolicy"] {
             spec.propose(TABLE.below(path).take(1).collect(), When::FirstCreation, random);
         }
@@ -111,9 +117,11 @@ impl Spec {
 
     /// Sets, changes or removes one of the seed's fields.
     pub(super) fn edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+        self.previous = self.valid.clone();
         self.patch(|spec| {
             for _ in 0..PROPOSALS {
-                let Some(&row) = spec.rows.choose(random) else { return };
+                let weight = |(_, field): &Row| BASE_WEIGHT + field.odds();
+                let Some(row) = weighted(random, &spec.rows, weight) else { return };
                 let is_changed = match spec.has(row.0) && random.random_bool(0.25) {
                     true => spec.remove(row.0),
                     false => spec.propose(vec![row], When::Always, random),
@@ -123,6 +131,19 @@ impl Spec {
                 }
             }
         })
+    }
+
+    /// Takes the last edit back, unless it has set a field that the generator never removes.
+    pub(super) fn undo(&mut self) -> Option<Yaml> {
+        let previous = self.previous.clone();
+        self.patch(|spec| _ = spec.accept(previous, When::Always))
+    }
+
+    /// Merges a patch into the spec, if the result is valid. Returns whether the spec now has the patch's values.
+    pub(super) fn merge(&mut self, patch: &Value, when: When) -> bool {
+        let mut candidate = self.valid.clone();
+        json_patch::merge(&mut candidate, patch);
+        candidate == self.valid || self.accept(candidate, when)
     }
 
     /// Writes an invalid value into any field that has one.

@@ -25,7 +25,8 @@ fn deeds(scenario: &Scenario) -> impl Iterator<Item = &Deed> {
 #[test]
 fn every_line_in_the_table_is_a_sentence() {
     let actions = TABLE.actions.iter().flat_map(|it| &it.lines);
-    for line in actions.chain(TABLE.prerequisites.values().flatten()) {
+    let prefixes = TABLE.prefixes.iter().flat_map(|it| &it.lines);
+    for line in actions.chain(prefixes).chain(TABLE.prerequisites.values().flatten()) {
         assert!(instruction(line).is_some(), "{line}");
     }
 }
