@@ -32,8 +32,21 @@ impl FromStr for Moment {
     fn from_str(text: &str) -> Result<Self, NoMoment> {
         let trimmed = text.trim();
         let revision = trimmed.parse().ok().filter(|it| *it > 0).map(Self::Revision);
-        let time = || trimmed.parse().ok().map(Self::Time);
+        let time = || with_attached_offset(trimmed).parse().ok().map(Self::Time);
         revision.or_else(time).ok_or_else(|| NoMoment(text.to_owned()))
+    }
+}
+
+/// Rewrites the zone as `date`, Go and PostgreSQL print it (`UTC`, `-0500`, `+0100 CET`) into an RFC 3339 offset.
+fn with_attached_offset(text: &str) -> String {
+    let is_offset = |word: &str| word.starts_with(['+', '-']);
+    let is_utc = |word: &str| ["UTC", "GMT", "Z"].iter().any(|it| it.eq_ignore_ascii_case(word));
+    match text.split_whitespace().collect::<Vec<_>>().as_slice() {
+        [time @ .., offset] | [time @ .., offset, _] if is_offset(offset) => {
+            format!("{}{offset}", time.join("T"))
+        }
+        [time @ .., zone] if is_utc(zone) => format!("{}Z", time.join("T")),
+        words => words.join("T"),
     }
 }
 
@@ -60,5 +73,21 @@ mod tests {
         for text in ["", "0", "-5", "yesterday", "10:03", "2026-12-20T10:03:00", "2026-12-20"] {
             assert_eq!(read(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_zone_may_stand_apart_from_the_time() {
+        let expected = "2026-12-26T07:09:31Z".parse::<Moment>();
+        for zone in [
+            "07:09:31 UTC",
+            "07:09:31  gmt",
+            "02:09:31 -0500",
+            "08:09:31 +01:00",
+            "08:09:31 +0100 CET",
+        ] {
+            assert_eq!(format!("2026-12-26 {zone}").parse::<Moment>(), expected, "{zone}");
+        }
+        // An abbreviation alone is ambiguous.
+        assert!("2026-12-26 02:09:31 EST".parse::<Moment>().is_err());
     }
 }

@@ -24,6 +24,9 @@ const BARE: [&str; 2] = ["name", "size"];
 /// The format of an amount.
 pub(super) const QUANTITY: &str = "quantity";
 
+/// The format of a restore target. It is an integer or a string like an amount, but has another syntax.
+pub(super) const RESTORE_TARGET: &str = "restore-target";
+
 /// A spec that was read.
 pub(super) struct Input {
     fields: Map<String, Value>,
@@ -101,6 +104,9 @@ impl Reader<'_> {
             Some("array") => self.list(value, schema, path),
             Some("integer") => self.number(&value, schema, path),
             Some("boolean") => self.switch(&value, path),
+            _ if schema["format"] == RESTORE_TARGET => {
+                self.text(whole(&value).map_or(value, Value::from), schema, path)
+            }
             _ if schema["x-kubernetes-int-or-string"] == true || schema["format"] == QUANTITY => {
                 self.amount(&value, path)
             }
@@ -467,5 +473,26 @@ mod tests {
             let user: EtcdUserSpec = serde_json::from_value(spec.clone()).expect("a user");
             assert!(!user.refused.is_empty(), "{spec}");
         }
+    }
+
+    #[test]
+    fn a_restore_target_is_a_revision_or_a_time() {
+        let target = |to: Value| {
+            let store = json!({"volume": {"claimName": "b"}});
+            let restore = json!({"cluster": "shop/demo", "store": store, "to": to});
+            let spec = cluster(json!({"bootstrap": {"restore": restore}}));
+            assert!(spec.refused.is_empty(), "{to}: {:?}", spec.refused);
+            let moment = spec.bootstrap.expect("a bootstrap").restore.moment();
+            moment.map(|it| it.expect("a target").to_string())
+        };
+        for time in
+            ["2026-12-20T10:03:00Z", " 2026-12-20T11:03:00+01:00", "2026-12-20 10:03:00 UTC"]
+        {
+            assert_eq!(target(json!(time)).as_deref(), Ok("2026-12-20T10:03:00Z"));
+        }
+        for revision in [json!(812_344), json!(812_344.0), json!("812344")] {
+            assert_eq!(target(revision).as_deref(), Ok("812344"));
+        }
+        assert!(target(json!("8Gi")).is_err_and(|why| why.contains("neither a revision")));
     }
 }

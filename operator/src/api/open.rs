@@ -10,7 +10,7 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
 
-use super::input::QUANTITY;
+use super::input::{QUANTITY, RESTORE_TARGET};
 
 /// Keywords by which a value is refused.
 const REFUSING: [&str; 13] = [
@@ -172,7 +172,7 @@ fn known_formats(schema: &mut Value) {
         Value::Object(fields) => {
             match fields.get("format").and_then(Value::as_str) {
                 Some("uint32" | "uint64") => drop(fields.insert("format".into(), json!("int64"))),
-                Some(QUANTITY) => drop(fields.remove("format")),
+                Some(QUANTITY | RESTORE_TARGET) => drop(fields.remove("format")),
                 _ => {}
             }
             fields.values_mut().for_each(known_formats);

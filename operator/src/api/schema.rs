@@ -8,7 +8,7 @@
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
-use super::input::QUANTITY;
+use super::input::{QUANTITY, RESTORE_TARGET};
 
 /// An amount of bytes.
 pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
@@ -40,6 +40,7 @@ pub(super) fn number_or_text(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
         "x-kubernetes-int-or-string": true,
+        "format": RESTORE_TARGET,
     })
 }
 
