@@ -187,6 +187,10 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         if spec.refused.is_empty() {
             spec.refused = spec.broken();
         }
+        if spec.refused.is_empty() {
+            // Members, backup pods and drills must all read the same scheduling fields.
+            spec.pod_template = spec.pod_template.unfolded();
+        }
         spec.encryption_unclear = wants_encryption && !spec.refused.is_empty();
         Ok(spec)
     }

@@ -382,6 +382,10 @@ mod tests {
                 json!({"podTemplate": {"metadata": {"labels": {"team": 5, "note": " as it is "}}}}),
                 json!({"podTemplate": {"metadata": {"labels": {"team": "5", "note": " as it is "}}}}),
             ),
+            (
+                json!({"podTemplate": {"spec": {"tolerations": [{"key": "a"}], "nodeSelector": {"b": "c"}}}}),
+                json!({"podTemplate": {"tolerations": [{"key": "a"}], "nodeSelector": {"b": "c"}}}),
+            ),
             (json!({"backup": null, "tls": null}), json!({})),
             // As an earlier release has filled it in.
             (
