@@ -68,17 +68,13 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
-    /// Whether the member found its data to differ from the others'. Every member reports the
-    /// alarms of all, each as `memberID:<decimal> alarm:<KIND>`, with blanks as it likes: Go's protobuf promises
-    /// none of them, and 3.7 has others than 3.6.
+    /// Whether a CORRUPT alarm of etcd 3.6 or later names this member. That is no proof that its data is wrong: see
+    /// [`Self::has_corrupt_alarm_of_unknown`].
     #[must_use]
     pub fn has_corrupt_alarm(&self) -> bool {
-        self.names_the_corrupt() && self.corrupt_members().any(|id| id == self.member_id)
-    }
-
-    fn names_the_corrupt(&self) -> bool {
-        let version = self.version.parse::<EtcdVersion>();
-        version.is_ok_and(EtcdVersion::names_the_corrupt)
+        let is_recent =
+            self.version.parse::<EtcdVersion>().is_ok_and(|it| (it.major, it.minor) >= (3, 6));
+        is_recent && self.corrupt_members().any(|id| id == self.member_id)
     }
 
     /// Every member that found its data to differ from the others', also one that has left since.
@@ -92,11 +88,11 @@ impl MemberReport {
         self.corrupt_alarms().any(|id| id == 0)
     }
 
-    /// Whether members' data differ, and the alarm of this release does not tell whose is wrong: see
-    /// [`EtcdVersion::names_the_corrupt`].
+    /// Whether there is any CORRUPT alarm. It never tells whose data is wrong: if the leader is corrupt, etcd's periodic check
+    /// names a healthy follower (`PeriodicCheck` in its `corrupt.go`).
     #[must_use]
     pub fn has_corrupt_alarm_of_unknown(&self) -> bool {
-        !self.names_the_corrupt() && self.corrupt_alarms().next().is_some()
+        self.corrupt_alarms().next().is_some()
     }
 
     /// Whom such alarms name, nobody included.
@@ -104,7 +100,8 @@ impl MemberReport {
         self.alarms_of("alarm:CORRUPT")
     }
 
-    /// IDs of the members with an alarm. etcd leaves out an ID of 0, which stands for nobody.
+    /// IDs of the members with an alarm. Every member reports the alarms of all, each as `memberID:<decimal> alarm:<KIND>`, with
+    /// spaces that differ between releases. etcd leaves out an ID of 0, which stands for no member.
     fn alarms_of(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
         self.alarms().filter_map(move |told| {
             let member = told.strip_suffix(alarm)?;
@@ -471,6 +468,7 @@ mod tests {
         assert_eq!(nobody.corrupt_members().count(), 0);
         let named = report(&["memberID:9 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "]);
         assert!(named.has_corrupt_alarm() && !named.has_corrupt_alarm_of_nobody());
+        assert!(named.has_corrupt_alarm_of_unknown());
         let unbelieved = told_by("3.5.6", &["memberID:7 alarm:CORRUPT "]);
         assert!(unbelieved.has_corrupt_alarm_of_unknown() && !unbelieved.has_corrupt_alarm());
         // Recorded from etcd 3.7.4.

@@ -281,11 +281,12 @@ impl EtcdVersion {
         }
     }
 
-    /// Whether the alarm CORRUPT names whoever differs from a majority. Before 3.6 it names nobody, and up to 3.5.6 a
-    /// member that may be sound (`CompactHashCheck` in etcd's `corrupt.go`).
+    /// Whether a CORRUPT alarm always names the member that differs from a majority. No release guarantees that: the periodic
+    /// check takes the leader's data as correct (`PeriodicCheck` in etcd's `corrupt.go`).
     #[must_use]
+    #[deprecated = "always false: compare the members' hashes instead"]
     pub fn names_the_corrupt(self) -> bool {
-        (self.major, self.minor) >= (3, 6)
+        false
     }
 
     /// Whether members may compare their data after compactions. Before 3.5.10, one that was started again during a

@@ -1,7 +1,7 @@
 //! Whose data differs from that of a majority.
 //!
-//! Owns: comparing the members' databases where etcd says that they differ and not whose is wrong: before 3.6 its alarm
-//! CORRUPT names nobody, and up to 3.5.6 whoever differs from the leader (`CompactHashCheck` in its `corrupt.go`).
+//! Owns: comparing the members' databases when etcd raises a CORRUPT alarm. The alarm may name no member, or a healthy
+//! follower of a corrupt leader (`CompactHashCheck` and `PeriodicCheck` in etcd's `corrupt.go`).
 //! Always holds: nobody is called wrong but by a majority that has the same as each other, with the same history and while
 //! nothing is written: never of two. Without an alarm nothing is compared: etcd reads all keys for it, and serves nobody
 //! meanwhile, so members are asked one after the other.

@@ -313,8 +313,7 @@ fn unproven(observed: &Observed, plan: &Plan) -> Option<Finding> {
     let Some(Action::RemoveMember { ordinal, id, why: Removal::DataLost(_) }) = plan.action else {
         return None;
     };
-    let report = observed.report_of(id)?;
-    let complains = report.errors.iter().any(|error| error.contains("CORRUPT"));
+    observed.report_of(id)?;
     let mut records = observed.status.members.iter();
     let record = records.find(|it| u64::from_str_radix(&it.id, 16) == Ok(id));
     let known = record.and_then(|it| it.volume.as_ref());
@@ -322,7 +321,7 @@ fn unproven(observed: &Observed, plan: &Plan) -> Option<Finding> {
         .claims
         .get(&ordinal)
         .is_some_and(|claim| !claim.terminating && known.is_none_or(|known| claim.uid == *known));
-    (!complains && has_volume).then_some(Finding::Unproven(id))
+    (!observed.corruption.is_of(id) && has_volume).then_some(Finding::Unproven(id))
 }
 
 /// Who is replaced although it serves gives its data on first. Fewer may be left only on the user's wish.

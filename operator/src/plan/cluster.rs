@@ -124,9 +124,7 @@ impl<'a> Cluster<'a> {
     pub(super) fn why_unhealthy(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
         match (self.observed.report_of(id), found) {
-            (Some(report), _)
-                if report.has_corrupt_alarm() || self.observed.corruption.is_of(id) =>
-            {
+            (Some(_), _) if self.observed.corruption.is_of(id) => {
                 "its data differs from the others'".to_owned()
             }
             (Some(_), Some((ordinal, _))) if self.is_withdrawn(*ordinal) => {

@@ -1,8 +1,8 @@
 //! Whether a member's data is lost, and how we know.
 //!
 //! Owns: the evidence. Any one piece is enough.
-//! Always holds: a member that answers as itself is damaged only by the word of a majority (the CORRUPT
-//! alarm, or a comparison). Silence alone is no evidence: a node that is away comes back with its data. Nor is a
+//! Always holds: a member that answers as itself is damaged only if its hash differs from that of a
+//! majority. Silence alone is no evidence: a node that is away comes back with its data. Nor is a
 //! crash: a full disk, a refused permission or a bad setting end etcd as well, and leave its data as
 //! it was.
 
@@ -30,7 +30,7 @@ pub enum Damage {
     VolumeUnreachable,
     /// It said so when it ended.
     Said(LastWords),
-    /// It differs from a majority: by its alarm CORRUPT, or where that names nobody, by a comparison.
+    /// Its hash differs from that of a majority.
     Corrupt,
     /// It has started with its first configuration file on an empty disk.
     BegunAgain,
@@ -60,9 +60,8 @@ impl Damage {
 
 /// What is wrong with the data of the member with this ordinal and ID, if anything.
 pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> Option<Damage> {
-    if let Some(report) = observed.report_of(id) {
-        let is_corrupt = report.has_corrupt_alarm() || observed.corruption.is_of(id);
-        return is_corrupt.then_some(Damage::Corrupt);
+    if observed.report_of(id).is_some() {
+        return observed.corruption.is_of(id).then_some(Damage::Corrupt);
     }
     if observed.second_cluster == Some(id) {
         return Some(Damage::BegunAgain);

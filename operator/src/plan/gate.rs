@@ -152,14 +152,13 @@ impl Gate {
     }
 }
 
-/// Healthy: its pod is to stay and serves reads, it sees the same leader as the rest, and has not
-/// found its own data to be corrupt.
+/// Healthy: its pod is to stay and serves reads, and it sees the same leader as the rest.
 ///
 /// Reads count, since after a cut has healed what a member says may not reach the leader for as long
 /// as TCP waits before it sends again, while heartbeats reach the member: seen for 14 s on 3.5.21. An
 /// alarm for lack of space is shown by every member and says nothing about any of them.
 fn healthy(report: &MemberReport, leader: Option<u64>) -> bool {
-    report.leader.is_some() && report.leader == leader && !report.has_corrupt_alarm()
+    report.leader.is_some() && report.leader == leader
 }
 
 /// Members that answer and are to stay. The alarm of one that found its data corrupt fails the readiness

@@ -342,10 +342,7 @@ fn begins(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
 /// Whether members' data differ, and no majority tells whose is wrong. Where one does, that member is replaced.
 fn is_corrupt_somewhere(observed: &Observed) -> bool {
     let is_unclear = matches!(observed.corruption, Corruption::NotAsked | Corruption::Unclear);
-    let mut reports = observed.all_reports();
-    let is_told =
-        |it: &MemberReport| it.has_corrupt_alarm_of_nobody() || it.has_corrupt_alarm_of_unknown();
-    is_unclear && reports.any(is_told)
+    is_unclear && observed.all_reports().any(MemberReport::has_corrupt_alarm_of_unknown)
 }
 
 /// Any of them may be the one that is right, so none is to be deleted.

@@ -196,8 +196,7 @@ fn build(shape: &Shape) -> (Desired, Observed) {
                     .collect(),
             };
             if slot.corrupt {
-                let version = version.parse().expect("a version");
-                found_corrupt(&mut observed.corruption, id, version);
+                found_corrupt(&mut observed.corruption, id);
             }
             observed.reports.insert(ordinal, Ok(report));
         }

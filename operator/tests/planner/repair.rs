@@ -163,14 +163,15 @@ fn the_alarm_of_a_corrupt_member_that_has_left_is_disarmed() {
     );
 }
 
-/// Up to 3.5.6 the alarm names whoever differs from the leader, which may be the one that is wrong.
+/// The alarm may name a member that differs from the leader, when it is the leader that is corrupt.
 #[test]
-fn a_name_in_an_alarm_is_believed_from_3_6_on() {
+fn a_name_in_an_alarm_is_never_believed() {
     for (version, corruption, expected) in [
         ("3.5.6", Corruption::Unclear, "nothing to do"),
         ("3.5.6", Corruption::Of([0x12].into()), "remove member 2 to add it anew"),
         ("3.5.6", Corruption::Nobody, "disarm the CORRUPT alarm of 11"),
-        ("3.6.17", Corruption::NotAsked, "remove member 1 to add it anew"),
+        ("3.6.17", Corruption::NotAsked, "nothing to do"),
+        ("3.6.17", Corruption::Of([0x12].into()), "remove member 2 to add it anew"),
     ] {
         let (desired, mut observed) = read(&format!(
             "want 3 on {version} bootstrapped

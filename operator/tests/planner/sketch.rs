@@ -231,7 +231,7 @@ fn add_member(
         })
     };
     if rest.contains(&"corrupt") {
-        found_corrupt(&mut observed.corruption, id, desired.version);
+        found_corrupt(&mut observed.corruption, id);
     }
     observed.reports.insert(ordinal, answer);
     if role == "leader"
@@ -441,14 +441,12 @@ pub fn files(desired: &Desired, ordinals: &[u32]) -> BTreeMap<String, String> {
     member_config::files(desired, &ids, &ordinals.iter().copied().collect())
 }
 
-/// What a comparison tells where etcd's alarm does not say whose data is wrong.
-pub(crate) fn found_corrupt(corruption: &mut Corruption, id: u64, version: EtcdVersion) {
+/// What a comparison tells after etcd's alarm.
+pub(crate) fn found_corrupt(corruption: &mut Corruption, id: u64) {
     let mut found = match corruption {
         Corruption::Of(found) => std::mem::take(found),
         _ => BTreeSet::new(),
     };
-    if !version.names_the_corrupt() {
-        found.insert(id);
-        *corruption = Corruption::Of(found);
-    }
+    found.insert(id);
+    *corruption = Corruption::Of(found);
 }
