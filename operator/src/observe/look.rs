@@ -13,7 +13,7 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    Connections, Host, Membership, Observed, PodView, corruption::corruption, others,
+    Connections, Host, Membership, Observed, PodView, corruption::corruption, foreign, others,
     second_cluster,
 };
 use crate::{
@@ -60,6 +60,9 @@ pub async fn observe(
     }
     let doubted = second_cluster::ask(identity, &mut observed, dial, connections).await;
     observed.membership = membership(&observed, dial, connections).await;
+    while foreign::discard(identity, &mut observed) {
+        observed.membership = membership(&observed, dial, connections).await;
+    }
     if let Some(list) = doubted {
         observed.compare_first_member(&list);
     }

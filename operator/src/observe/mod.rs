@@ -12,6 +12,7 @@ mod connections;
 mod corruption;
 mod drills;
 mod follower;
+mod foreign;
 mod homes;
 mod kept_claims;
 mod latest_backup;
