@@ -6,6 +6,7 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use jiff::Timestamp;
+use tonic::Code;
 
 use crate::{
     agent::{StoreFailed, log::Unreadable, stored::Unknown},
@@ -107,6 +108,14 @@ pub enum Lost {
     /// It says nothing of what was written.
     #[error("the member has not told of revision {0} for {SILENCE:?}")]
     Silent(i64),
+}
+
+impl Lost {
+    /// Whether a watch response exceeded the size limit of this client or of etcd's gRPC server.
+    pub(super) fn is_too_large(&self) -> bool {
+        let codes = [Code::OutOfRange, Code::ResourceExhausted];
+        matches!(self, Self::Connection(etcd_client::Error::GRpcStatus(status)) if codes.contains(&status.code()))
+    }
 }
 
 /// What ends a connection, or all of them.

@@ -65,6 +65,7 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         recipients,
         record,
         is_compacted,
+        needs_fragments: false,
         confirmed,
         pruned,
         told,
@@ -75,6 +76,7 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
             Err(Broken::All(failed)) => return Err(failed),
             Err(Broken::Here(lost)) => lost,
         };
+        follower.needs_fragments |= lost.is_too_large();
         follower.save().await?;
         // A majority is asked once in an interval.
         if follower.confirmed.elapsed() > PATIENCE + Duration::from_secs(job.interval) {
@@ -103,6 +105,8 @@ struct Follower<'a> {
     record: Option<Record>,
     /// Whether etcd has forgotten what came after the log.
     is_compacted: bool,
+    /// Whether a watch response was too large to be sent whole.
+    needs_fragments: bool,
     /// When a majority last said that nothing was missed.
     confirmed: Instant,
     /// When what is not to be kept was deleted last.
@@ -127,7 +131,8 @@ impl Follower<'_> {
             record.is_of(history, revision)?;
             record.can_be_read_by(&report.version)?;
             // Its last revision comes once more, by which it is known again.
-            let mut watch = Watch::open(&client, record.last().max(1)).await?;
+            let from = record.last().max(1);
+            let mut watch = Watch::open(&client, from, self.needs_fragments).await?;
             while !self.interval(&member, &mut watch, &mut record).await? {}
             Ok(())
         };

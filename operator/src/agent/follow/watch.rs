@@ -11,8 +11,7 @@ use etcd_client::{Client, WatchOptions, WatchStream, proto::PbWatchResponse};
 use super::Lost;
 use crate::database::{KeyValue, Write};
 
-/// The largest answer that is taken. etcd divides them so that each has little more than the largest request, which is
-/// 1.5 MiB unless a flag says otherwise.
+/// The largest watch response that the agent accepts. Only a larger one makes it ask for fragments.
 const LARGEST: usize = 256 << 20;
 
 /// All writes of one revision, in their order.
@@ -26,9 +25,13 @@ pub(super) struct Watch {
 
 impl Watch {
     /// Watches all keys from a revision on.
-    pub(super) async fn open(client: &Client, from: i64) -> Result<Self, Lost> {
+    ///
+    /// Fragments are a last resort: etcd's time to build one is quadratic in its number of events (`sendFragments` in its
+    /// `v3rpc/watch.go`), which is over a minute for a delete of 100,000 keys.
+    pub(super) async fn open(client: &Client, from: i64, in_fragments: bool) -> Result<Self, Lost> {
         let mut client = client.watch_client().max_decoding_message_size(LARGEST);
-        let options = WatchOptions::new().with_all_keys().with_start_revision(from).with_fragment();
+        let options = WatchOptions::new().with_all_keys().with_start_revision(from);
+        let options = if in_fragments { options.with_fragment() } else { options };
         let answers = client.watch("", Some(options)).await?;
         Ok(Self { answers, begun: Vec::new() })
     }
