@@ -118,7 +118,12 @@ async fn refuse(
     invalid: &Invalid,
 ) -> Result<Requeue, ReconcileFailed> {
     let before = cluster.status.clone().unwrap_or_default();
-    let status = report::refused(&before, invalid, context.backend.clock.now());
+    let mut status = report::refused(&before, invalid, context.backend.clock.now());
+    // GitOps health checks show a condition only once the status has caught up with the spec.
+    status.observed_generation = cluster.metadata.generation;
+    for condition in &mut status.conditions {
+        condition.observed_generation = cluster.metadata.generation;
+    }
     if status != before {
         let written = put_status(context, cluster, &status);
         written.await.map_err(ReconcileFailed::Status)?;
