@@ -23,8 +23,10 @@ mod open;
 mod options;
 mod pod_spec;
 mod pod_template;
+mod restore_status;
 mod rules;
 mod schema;
+mod spec_error;
 mod status;
 mod storage;
 mod store;
@@ -38,7 +40,8 @@ use serde_json::Value;
 
 pub(crate) use backup::ASKED_AT;
 pub use backup::{
-    BackupPhase, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, backup_crd,
+    BackupPhase, BackupWaitReason, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
+    backup_crd,
 };
 pub use backup_options::{BackupOptions, Compression, Continuous, Keep};
 pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
@@ -56,7 +59,9 @@ pub use maintenance::{Maintenance, MaintenanceWindow, WindowRefused};
 pub use network_policy::NetworkPolicyOptions;
 pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
 pub use pod_template::{PodMetadata, PodTemplate};
-pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, Phase};
+pub use restore_status::{RestorePhase, RestoreStatus};
+pub(crate) use spec_error::SpecError;
+pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
 pub use storage::{RetentionPolicy, Storage};
 pub use store::{
     AzureStore, Credential, GcsStore, S3Store, STORE_AUTHORITIES, STORE_AUTHORITIES_FILE,
@@ -69,7 +74,7 @@ pub(crate) use workload_identity::google_audiences;
 /// The annotation of the CRD by which a newer one is known.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// Goes up with every change of the CRD.
-pub(crate) const CRD_REVISION: u32 = 24;
+pub(crate) const CRD_REVISION: u32 = 25;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]

@@ -142,6 +142,8 @@ pub struct Database {
     pub back_to: Option<EtcdVersion>,
     /// The largest size that it may have, in bytes. No release before 3.6 tells: then it is 0.
     pub quota: i64,
+    /// The revision of its key-value store.
+    pub revision: i64,
 }
 
 /// One entry of the membership.
@@ -216,6 +218,7 @@ impl MemberClient {
             format: status.storage_version().parse().ok(),
             back_to: downgrade.and_then(|it| it.target_version().parse().ok()),
             quota: status.db_size_quota(),
+            revision: header.as_ref().map_or(0, etcd_client::ResponseHeader::revision),
         };
         Ok((report, database))
     }

@@ -8,12 +8,14 @@ mod conditions;
 mod connections;
 mod members;
 mod others;
+mod restore;
 mod stopped;
 mod transitions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::{BackupStatus, EtcdClusterStatus, MemberStatus, Phase, RetentionPolicy},
@@ -21,8 +23,12 @@ use crate::{
     etcd::Member,
     execute::Outcome,
     identity::RECOVERY_ANNOTATION,
+    legacy,
     observe::{Kept, Membership, Observed, PodView},
-    plan::{Gate, Plan, Waiting, is_late, is_made_by_newer, largest_volume, last_index, successor},
+    plan::{
+        Gate, Plan, Waiting, is_late, is_made_by_newer, largest_volume, last_index,
+        pending_approvals, successor,
+    },
     validate::{Desired, Invalid},
     version::EtcdVersion,
 };
@@ -56,6 +62,10 @@ pub fn status(
         .into_iter()
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
+    let cluster_id = successor(desired, observed)
+        .or_else(|| others::joined(observed, plan).map(|it| it.id))
+        .map(|id| format!("{id:x}"))
+        .or_else(|| cluster_id(observed));
     EtcdClusterStatus {
         phase,
         ready_replicas: ready_replicas(desired, observed, &gate),
@@ -66,10 +76,8 @@ pub fn status(
             }
         },
         observed_generation: desired.generation,
-        cluster_id: successor(desired, observed)
-            .or_else(|| others::joined(observed, plan).map(|it| it.id))
-            .map(|id| format!("{id:x}"))
-            .or_else(|| cluster_id(observed)),
+        restore: restore::status(desired, observed, plan, cluster_id.as_ref(), now),
+        cluster_id,
         version: latest_version(observed),
         volume_size: largest_volume(observed),
         retention_policy: retention_in_force(observed),
@@ -82,19 +90,33 @@ pub fn status(
             None => members::statuses(desired, observed, &gate, now),
         },
         guest: others::is_guest(desired, observed, plan),
-        recoveries: recoveries(desired, previous, members),
-        settled_recoveries: match recoveries(desired, previous, members) {
-            counted if counted > previous.recoveries => counted,
-            _ => previous.settled_recoveries,
-        },
-        unused_approvals: previous.unused_approvals + u32::from(is_late(desired, observed)),
-        lost_at_index: lost_at_index(desired, observed),
+        pending_approvals: pending_approvals(plan),
         kept_volumes: kept_volumes(observed),
         backup: match &observed.backups {
             Some(backups) => Some(backup::status(backups)),
             None => compared(observed).or_else(|| previous.backup.clone()),
         },
         conditions: conditions::conditions(desired, observed, plan, outcome, &gate, phase, now),
+        ..recovery_fields(desired, observed, now)
+    }
+}
+
+/// The fields about quorum loss and recoveries.
+fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
+    let previous = &observed.status;
+    let recoveries =
+        recoveries(desired, previous, observed.membership.members().unwrap_or_default());
+    let has_recovered = recoveries > previous.recoveries;
+    EtcdClusterStatus {
+        recoveries,
+        recovered_at: has_recovered
+            .then(|| Time(whole_seconds(now)))
+            .or(previous.recovered_at.clone()),
+        settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },
+        unused_approvals: previous.unused_approvals + u32::from(is_late(desired, observed)),
+        lost_at_index: lost_at_index(desired, observed),
+        logged_revision: observed.logged_revision,
+        ..EtcdClusterStatus::default()
     }
 }
 
@@ -239,6 +261,7 @@ pub fn differ_by_a_step(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> b
 pub fn differ_by_words(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     let leave_out = |status: &mut EtcdClusterStatus| {
         status.members.iter_mut().for_each(|it| it.message = None);
+        status.restore.iter_mut().for_each(|it| it.message = None);
         let conditions = status.conditions.iter_mut();
         conditions.for_each(|it| it.message.clear());
     };
@@ -288,8 +311,10 @@ fn recoveries(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member
 fn lost_at_index(desired: &Desired, observed: &Observed) -> Option<u64> {
     let silent = !observed.membership.is_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
-    let mut conditions = observed.status.conditions.iter();
-    let is_told = conditions.any(|it| it.message.contains(RECOVERY_ANNOTATION));
+    let is_told = match observed.status.pending_approvals.as_slice() {
+        [] => legacy::offers_recovery(&observed.status),
+        approvals => approvals.iter().any(|it| it.annotation == RECOVERY_ANNOTATION),
+    };
     let known = known.filter(|_| is_told && !is_late(desired, observed));
     known.or_else(|| last_index(observed)).filter(|_| silent)
 }

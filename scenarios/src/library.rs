@@ -58,6 +58,7 @@ static BUILT_IN: &[(&str, &str)] = built_in![
     "claims-deleted-by-mistake",
     "copied-for-long",
     "copied-without-their-status",
+    "corrupt-leader",
     "cut-off-for-long",
     "cut-off-while-growing",
     "data-lost-with-its-pod",

@@ -14,7 +14,7 @@ use object_store::{ObjectStore, path::Path};
 use tracing::info;
 
 use super::{
-    AgentContext, BackupJob, Done, Manifest, NO_WAY, SNAPSHOT, StoreFailed,
+    AgentContext, BackupJob, Done, Manifest, SNAPSHOT, StoreFailed,
     fetch::FetchFailed,
     log::History,
     manifest::{DATABASE, FORMAT, PACKED_FORMAT, ending, shortened, stem},
@@ -27,7 +27,7 @@ use super::{
     way_back,
 };
 use crate::{
-    api::RecipientsRefused,
+    api::{BackupWaitReason, RecipientsRefused},
     database::{Database, KeyHash, Summary, Unreadable, hash},
     etcd::{CallFailed, MemberClient, MemberReport},
     tls::TlsFailed,
@@ -86,10 +86,10 @@ pub enum BackupFailed {
         confirmed: i64,
     },
     /// Whoever stops for the moment that he wants back would not get it.
-    #[error("this backup is complete, and {NO_WAY} {0}")]
+    #[error("this backup is complete, and nothing leads to {0}")]
     NoWay(String, #[source] Box<FetchFailed>),
     /// The same for want of a key, whatever has become of this backup.
-    #[error("without its key, {NO_WAY} {0}")]
+    #[error("without its key, nothing leads to {0}")]
     NoKey(String, #[source] Box<FetchFailed>),
     /// There is no memory for it.
     #[error("failed to pack the snapshot")]
@@ -107,6 +107,28 @@ pub enum BackupFailed {
         /// Its size.
         sent: u64,
     },
+}
+
+impl BackupFailed {
+    pub(super) fn reason(&self) -> BackupWaitReason {
+        match self {
+            Self::Unreachable(..)
+            | Self::Behind(..)
+            | Self::Snapshot(..)
+            | Self::Unreadable(..)
+            | Self::Older { .. } => BackupWaitReason::MemberUnavailable,
+            Self::Upload(..) | Self::Cut { .. } => BackupWaitReason::UploadFailed,
+            Self::NoWay(..) | Self::NoKey(..) => BackupWaitReason::RestoreSourceUnusable,
+            Self::Store(_)
+            | Self::Unknown(_)
+            | Self::Several(_)
+            | Self::Unclear(_)
+            | Self::NotFound(_)
+            | Self::Recipients(_)
+            | Self::Tls(_)
+            | Self::Packing(_) => BackupWaitReason::AttemptFailed,
+        }
+    }
 }
 
 pub(super) async fn backup(job: &BackupJob, context: &AgentContext) -> Result<Done, BackupFailed> {

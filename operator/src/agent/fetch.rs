@@ -16,12 +16,14 @@ use tracing::info;
 use super::{
     AgentContext, Done, FetchJob, Manifest, Name, SNAPSHOT, StoreFailed, data_dir,
     find::{Found, Nearest, Wanted, find},
+    latest::Incomplete,
     log::{LOG, Unreadable, replay},
     packing::{Identities, KeysUnreadable, Locked, UnpackFailed, decrypted, pieces, unpacked},
     plain::{self, Unfit},
     snapshot::{self, Check, Checked, SnapshotFailed},
     store::open,
     stored::{Stored, Unknown, list},
+    termination::{Reached, Success},
 };
 use crate::{
     database::{self, AllLater, Database, Edit, RewriteFailed, rewrite_with},
@@ -83,6 +85,9 @@ pub enum FetchFailed {
         /// The newest ones that there are.
         others: Vec<Stored>,
     },
+    /// The store lacks an object that the latest state needs.
+    #[error(transparent)]
+    Incomplete(#[from] Incomplete),
     /// A file of the log cannot be used.
     #[error("failed to read {0}, a part of the log")]
     Log(String, #[source] Unreadable),
@@ -172,11 +177,12 @@ fn what(moment: Moment) -> String {
 /// What comes from the store, where something is to be changed in it.
 pub(super) const FETCHED: &str = "fetched.db";
 
-pub(super) async fn fetch(job: &FetchJob, context: &AgentContext) -> Result<Done, FetchFailed> {
+pub(super) async fn fetch(job: &FetchJob, context: &AgentContext) -> Result<Success, FetchFailed> {
     let staging = (context.folder)(&job.staging).map_err(StoreFailed::Unusable)?;
     if let Some(cluster) = &job.cluster {
-        let backup = of_cluster(job, cluster, &staging, context).await?;
-        return make_room(job, backup, &staging, context).await;
+        let (backup, reached) = of_cluster(job, cluster, &staging, context).await?;
+        let done = make_room(job, backup, &staging, context).await?;
+        return Ok(Success { done, reached: Some(reached) });
     }
     let to = match job.to {
         Some(Moment::Time(time)) => return Err(FetchFailed::NoTimes(time)),
@@ -193,7 +199,9 @@ pub(super) async fn fetch(job: &FetchJob, context: &AgentContext) -> Result<Done
             plain::fetch(job, file, edit, &staging, context).await?
         }
     };
-    make_room(job, backup, &staging, context).await
+    let reached =
+        Reached { revision: to.unwrap_or(backup.revision), time: None, skipped: Vec::new() };
+    Ok(Success { done: make_room(job, backup, &staging, context).await?, reached: Some(reached) })
 }
 
 /// Empties the folder of the new member, once all that it needs has come.
@@ -220,20 +228,22 @@ async fn of_cluster(
     cluster: &Name,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<Manifest, FetchFailed> {
+) -> Result<(Manifest, Reached), FetchFailed> {
     let store = open(&job.store, &cluster.folder(job.store.prefix()), context).await?;
     let FetchJob { from, by_name, to, .. } = job;
     let (prefix, reader, through_log) = (job.store.prefix(), Some(job.version), job.through_log);
     let keys = &Identities::read(&job.identities, &*context.folder).await?;
     let wanted = Wanted { from, by_name: *by_name, to: *to, prefix, reader, through_log, keys };
-    let Found { stored, log, to, compact } = find(&store, &wanted, cluster).await?;
+    let found = find(&store, &wanted, cluster).await?;
+    let reached = found.reached();
+    let Found { stored, log, to, compact, .. } = found;
     let (backup, edit) = (&stored.manifest, Edit { to, begin_at: job.begin_at, compact });
     let readable = job.version.reads_backup_of(&backup.etcd_version);
     readable.map_err(|why| FetchFailed::Version(backup.name.clone(), why))?;
     if backup.authentication == Some(true) && !job.certificates {
         return Err(FetchFailed::Authentication(backup.name.clone()));
     }
-    info!(name = backup.name, cluster = backup.cluster, time = %backup.time, to, "fetching");
+    info!(name = backup.name, cluster = backup.cluster, time = %backup.time, to, skipped = ?reached.skipped, "fetching");
     let is_as_stored = |checked: Result<Checked, SnapshotFailed>| {
         let failed = match checked {
             Ok(checked) if checked.sha256 == backup.sha256 => return Ok(()),
@@ -250,7 +260,7 @@ async fn of_cluster(
         let log = bring_log(&store, log, keys, staging).await?;
         change(staging, edit, &backup.name, Some((backup.revision, &log))).await?;
     }
-    Ok(stored.manifest)
+    Ok((stored.manifest, reached))
 }
 
 /// Files of a log that are fetched side by side, and how much of each is in memory.

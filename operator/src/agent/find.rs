@@ -14,9 +14,11 @@ use object_store::{ObjectStore, path::Path};
 use super::{
     LATEST, Name,
     fetch::{AT_ONCE, FetchFailed},
+    latest,
     log::{Chain, File, History, Line, Outline, Span, chain, lines},
     packing::{Identities, decrypted, pieces},
     stored::{OfCluster, Stored, Unknown, by_uid, named, read, read_sound},
+    termination::Reached,
 };
 use crate::{moment::Moment, version::EtcdVersion};
 
@@ -61,9 +63,30 @@ pub(super) struct Found {
     pub(super) to: Option<i64>,
     /// The revision up to which the one that is proven has no history.
     pub(super) compact: Option<i64>,
+    /// The result has every write that was acknowledged before this time.
+    pub(super) time: Option<Timestamp>,
+    /// Names of better backups whose snapshots are not in the store.
+    pub(super) skipped: Vec<String>,
 }
 
 impl Found {
+    /// A backup with the log files that lead from it to revision `to`.
+    fn through(stored: Stored, files: Vec<File>, to: i64) -> Self {
+        let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
+        let time = whole.chain([stored.manifest.time]).max();
+        let log = files.into_iter().map(|(_, file)| file).collect();
+        Self { log, to: Some(to), time, ..stored.into() }
+    }
+
+    pub(super) fn reached(&self) -> Reached {
+        let revision = self.to.unwrap_or(self.stored.manifest.revision);
+        Reached {
+            revision,
+            time: self.time,
+            skipped: self.skipped.iter().take(TOLD).cloned().collect(),
+        }
+    }
+
     /// Whether there is a key for each of its files. Only their beginnings are read.
     pub(super) async fn try_keys(
         &self,
@@ -86,7 +109,8 @@ impl Found {
 
 impl From<Stored> for Found {
     fn from(stored: Stored) -> Self {
-        Self { stored, log: Vec::new(), to: None, compact: None }
+        let time = Some(stored.manifest.time);
+        Self { stored, log: Vec::new(), to: None, compact: None, time, skipped: Vec::new() }
     }
 }
 
@@ -152,43 +176,49 @@ async fn of_one(
     nearest: &mut Nearest,
 ) -> Result<Vec<Found>, FetchFailed> {
     let is_named = wanted.from != LATEST || wanted.by_name;
-    let mut backups = if is_named {
-        named(store, &files.manifests, wanted.from).await?
-    } else if wanted.to.is_some() {
-        let mut readable = Vec::new();
-        for file in &files.manifests {
-            readable.extend(read_sound(store, file).await?);
-        }
-        readable
+    if !is_named && wanted.to.is_none() && !wanted.through_log {
+        return Ok(latest::find(store, files).await?.into_iter().collect());
+    }
+    let mut backups = Vec::new();
+    if is_named {
+        backups = named(store, &files.manifests, wanted.from).await?;
     } else {
-        read_all(store, &files.manifests[..files.manifests.len().min(1)]).await?
-    };
-    let to = match wanted.to {
-        Some(Moment::Revision(to)) => to,
+        for file in &files.manifests {
+            backups.extend(read_sound(store, file).await?);
+        }
+    }
+    let (to, time) = match wanted.to {
+        Some(Moment::Revision(to)) => (to, None),
         Some(Moment::Time(time)) => {
             let known =
                 revision_at(store, wanted.keys, &backups, &files.log, time, nearest).await?;
-            let Some((history, to)) = known else {
+            let Some((history, to, noted)) = known else {
                 return Ok(Vec::new());
             };
             backups.retain(|it| history_of(it) == Some(history));
-            to
+            (to, Some(noted))
         }
         None => {
-            backups.truncate(1);
-            if let Some(backup) = backups.first().filter(|_| wanted.through_log)
-                && let Some(way) = way_to(store, wanted, backup, files).await?
+            let Some(backup) = backups.into_iter().next() else { return Ok(Vec::new()) };
+            if wanted.through_log
+                && let Some(way) = way_to(store, wanted, &backup, files).await?
             {
                 return Ok(vec![way]);
             }
-            let found = backups.into_iter();
-            return Ok(found
-                .map(|it| if is_named { it.into() } else { with_rest(it, &files.log) })
-                .collect());
+            return Ok(vec![if is_named { backup.into() } else { with_rest(backup, &files.log) }]);
         }
     };
     backups.retain(|it| wanted.can_read(it));
-    Ok(with_revision(backups, &files.log, to, nearest))
+    // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
+    let (backups, missing): (Vec<_>, Vec<_>) =
+        backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
+    let found = with_revision(backups, &files.log, to, nearest).into_iter().map(|found| {
+        let better = found.stored.manifest.revision + 1..=to;
+        let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
+        let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
+        Found { time: time.or(found.time), skipped, ..found }
+    });
+    Ok(found.collect())
 }
 
 /// The way to a backup from the one before it, by what was written in between. None where there is no such way, or where
@@ -212,7 +242,7 @@ async fn way_to(
             return Ok(None);
         }
         let way =
-            Found { log: names(files), to: Some(last), compact: Some(of.compact_revision), stored };
+            Found { compact: Some(of.compact_revision), ..Found::through(stored, files, last) };
         // A key that was given up since says nothing against this backup.
         let is_of_other_keys = way.stored.manifest.recipients != of.recipients;
         let is_locked = is_of_other_keys
@@ -224,25 +254,20 @@ async fn way_to(
 
 type Log = BTreeMap<History, Vec<File>>;
 
-fn history_of(backup: &Stored) -> Option<History> {
+pub(super) fn history_of(backup: &Stored) -> Option<History> {
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
-fn log_of<'a>(backup: &Stored, log: &'a Log) -> &'a [File] {
+pub(super) fn log_of<'a>(backup: &Stored, log: &'a Log) -> &'a [File] {
     let files = history_of(backup).and_then(|it| log.get(&it));
     files.map_or(&[], Vec::as_slice)
 }
 
 /// A backup, and everything that was written since.
-fn with_rest(stored: Stored, log: &Log) -> Found {
+pub(super) fn with_rest(stored: Stored, log: &Log) -> Found {
     let revision = stored.manifest.revision;
     let Chain { files, last } = chain(log_of(&stored, log), revision, i64::MAX);
-    let to = Some(last).filter(|last| *last > revision);
-    Found { log: names(files), to, stored, compact: None }
-}
-
-fn names(files: Vec<File>) -> Vec<Path> {
-    files.into_iter().map(|(_, file)| file).collect()
+    Found { to: Some(last).filter(|last| *last > revision), ..Found::through(stored, files, last) }
 }
 
 /// The revisions on both sides of one that cannot be had.
@@ -291,8 +316,7 @@ fn with_revision(
         nearest.see(last, to);
         let history = history_of(backup);
         if last == to && !found.contains_key(&history) {
-            let (stored, log) = (backup.clone(), names(files));
-            found.insert(history, Found { stored, log, to: Some(to), compact: None });
+            found.insert(history, Found::through(backup.clone(), files, to));
         }
     }
     if found.len() > 1 {
@@ -308,14 +332,14 @@ fn with_revision(
         let first = backup.manifest.compact_revision.max(1);
         if backup.manifest.revision >= to && first <= to {
             // The one that ends closest behind it.
-            return vec![Found { to: Some(to), ..backup.into() }];
+            return vec![Found { to: Some(to), time: None, ..backup.into() }];
         }
         nearest.see(first, to);
     }
     Vec::new()
 }
 
-/// The last revision of which it is known that it was there at a time, and in which life of the cluster.
+/// The last revision of which it is known that it was there at a time, in which history, and when it was noted.
 async fn revision_at(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,
@@ -323,7 +347,7 @@ async fn revision_at(
     log: &Log,
     time: Timestamp,
     nearest: &mut Nearest,
-) -> Result<Option<(History, i64)>, FetchFailed> {
+) -> Result<Option<(History, i64, Timestamp)>, FetchFailed> {
     let began = |history: &History| {
         let own = backups.iter().filter(|it| history_of(it) == Some(*history));
         own.map(|it| it.manifest.time).min()
@@ -357,7 +381,7 @@ async fn revision_at(
         (nearest.before, nearest.after) = (Some(revision), Some(revision + 1));
         return Ok(None);
     }
-    Ok(Some((history, revision)))
+    Ok(Some((history, revision, noted)))
 }
 
 /// The last revision in a file, or that before it, that was there at a time for certain, and when that was noted.

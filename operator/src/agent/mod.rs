@@ -13,6 +13,7 @@ mod folder;
 mod follow;
 mod http;
 mod keep;
+mod latest;
 mod log;
 mod manifest;
 mod packing;
@@ -24,6 +25,7 @@ mod served;
 mod snapshot;
 mod store;
 mod stored;
+mod termination;
 mod trust;
 mod upload;
 mod way_back;
@@ -43,6 +45,7 @@ pub use manifest::{Manifest, Name};
 pub use proxy::{UnknownProxy, proxy_variables};
 pub use served::{Page, ServePage, answer, serve_page};
 pub use store::StoreFailed;
+pub(crate) use termination::{Success, split_reason};
 
 use crate::{
     api::{Keep, Store},
@@ -119,7 +122,7 @@ pub struct BackupJob {
     /// The moment to which the cluster is to go back after this: fail where the store does not lead there.
     #[arg(long)]
     pub leads_to: Option<Moment>,
-    /// Name of the backup to which the cluster is to go back after this: fail where it cannot be decrypted.
+    /// Name of the backup that will be restored after this one, or `@latest`: fail if it cannot be decrypted.
     #[arg(long, conflicts_with = "leads_to")]
     pub opens: Option<String>,
     /// Whose backup that is, as NAMESPACE/NAME/UID, if not this cluster's.
@@ -236,9 +239,6 @@ pub struct FetchJob {
     pub backed_up: Vec<String>,
 }
 
-/// What is told of a moment or a backup that the store does not lead to: to go on without a backup would not help.
-pub(crate) const NO_WAY: &str = "nothing leads to";
-
 /// What is told of an EtcdBackup for which nobody has named a key.
 pub const WANTS_IDENTITY: &str = "is encrypted, and no key is named: put the file of `age-keygen` into a Secret, and name that in";
 
@@ -262,6 +262,11 @@ pub const WANTS_BACKUP: u8 = 3;
 pub const WANTS_POD: u8 = 4;
 /// The newest backup that there is.
 pub const LATEST: &str = "latest";
+/// The target of an in-place restore that stands for the highest revision in the store. No EtcdBackup can have this name.
+pub(crate) const LATEST_TARGET: &str = "@latest";
+
+/// The metric with the last revision that the continuous backup has stored.
+pub(crate) const SAVED_REVISION: &str = "etcd_backup_saved_revision";
 
 /// Variables with which a program connects over TLS, where members serve that: who has signed the members'
 /// certificate, a name that it has, and what to show to them.
@@ -356,10 +361,14 @@ impl Agent {
     /// # Errors
     /// See [`AgentFailed`].
     pub async fn run(&self, context: &AgentContext) -> Result<Option<Done>, AgentFailed> {
+        Ok(self.run_to_success(context).await?.map(|it| it.done))
+    }
+
+    async fn run_to_success(&self, context: &AgentContext) -> Result<Option<Success>, AgentFailed> {
         Ok(Some(match self {
-            Self::Backup(job) => backup::backup(job, context).await?,
+            Self::Backup(job) => backup::backup(job, context).await?.into(),
             Self::Fetch(job) => fetch::fetch(job, context).await?,
-            Self::Copy(job) => data_dir::copy(job, context).await?,
+            Self::Copy(job) => data_dir::copy(job, context).await?.into(),
             Self::Follow(job) => {
                 follow::follow(job, context).await?;
                 return Ok(None);
@@ -369,8 +378,8 @@ impl Agent {
 
     /// The same, as the operator reads it: the exit code and the termination message.
     pub async fn last_words(&self, context: &AgentContext) -> (u8, String) {
-        match self.run(context).await {
-            Ok(Some(done)) => (0, serde_json::to_string(&done).unwrap_or_default()),
+        match self.run_to_success(context).await {
+            Ok(Some(success)) => (0, serde_json::to_string(&success).unwrap_or_default()),
             Ok(None) => (0, String::new()),
             Err(failed) => {
                 let told = chain(&failed);
@@ -383,7 +392,13 @@ impl Agent {
                     1 if may_be_outdated && store::says_refused(&told) => WANTS_POD,
                     code => code,
                 };
-                (code, store::advised(told))
+                let message = store::advised(told);
+                match failed {
+                    AgentFailed::Backup(why) => {
+                        (code, termination::with_reason(&message, why.reason()))
+                    }
+                    _ => (code, message),
+                }
             }
         }
     }

@@ -16,11 +16,14 @@ use tracing::warn;
 
 use super::{
     BackupJob, Done, keep,
-    log::{History, chain},
+    log::History,
     manifest::{MANIFEST, manifest_of},
     stored::{Stored, Unknown, listed, logs, read_sound},
 };
-use crate::api::Keep;
+use crate::{
+    api::Keep,
+    restorable::{Copies, Restorable},
+};
 
 /// Files of a backup that was never finished go after this long.
 const UNFINISHED: SignedDuration = SignedDuration::from_hours(24);
@@ -97,13 +100,18 @@ async fn outdated(
         // By hand, or of a later release: its maker decides.
         backups.extend(read_sound(store, file).await?.filter(|it| it.manifest.scheduled));
     }
-    let times = backups.iter().map(|it| it.manifest.time).collect();
-    let (kept, below) = (keep(&times, rule), below_the_log(&times, job));
-    let bridges = bridges(&backups, &files, job);
-    backups.retain(|it| {
-        let time = &it.manifest.time;
-        !kept.contains(time) && Some(*time) != below && !bridges.contains(time)
-    });
+    let kept_of = |backups: &[Stored]| {
+        let times = backups.iter().map(|it| it.manifest.time).collect();
+        let mut kept = bridges(backups, &files, job);
+        kept.extend(keep(&times, rule).into_iter().chain(below_the_log(&times, job)));
+        kept
+    };
+    // A backup without its snapshot must not displace one that can be restored. It stays too: the snapshot may be on its way.
+    let listed: BTreeSet<&Path> = files.iter().map(|it| &it.location).collect();
+    let complete: Vec<_> =
+        backups.iter().filter(|it| listed.contains(&it.database())).cloned().collect();
+    let kept = &kept_of(&backups) | &kept_of(&complete);
+    backups.retain(|it| !kept.contains(&it.manifest.time));
     backups.retain(|it| job.spare.as_ref() != Some(&it.manifest.name));
     backups.sort_by_key(|it| it.manifest.time);
     Ok((backups, unfinished(&files, job.time)))
@@ -131,16 +139,15 @@ fn bridges(backups: &[Stored], files: &[ObjectMeta], job: &BackupJob) -> BTreeSe
     let mut found = BTreeSet::new();
     for (history, mut of_life) in lives {
         of_life.sort_by_key(|it| it.manifest.revision);
-        let files = log.get(&history).map_or(&[][..], Vec::as_slice);
-        let mut before = None;
-        for backup in of_life {
-            let revision = backup.manifest.revision;
-            let is_led_to = before.is_some_and(|it| chain(files, it, revision).last == revision);
-            if !is_led_to && backup.manifest.time >= oldest {
-                found.insert(backup.manifest.time);
-            }
-            before = Some(revision);
-        }
+        let spans =
+            log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
+        let snapshots = of_life.iter().map(|it| it.manifest.revision).collect();
+        let restorable =
+            Restorable::of(Copies { snapshots, log: spans.collect(), ..Copies::default() });
+        let starts = restorable.ranges.iter().filter_map(|range| {
+            of_life.get(of_life.partition_point(|it| it.manifest.revision < *range.start()))
+        });
+        found.extend(starts.map(|it| it.manifest.time).filter(|time| *time >= oldest));
     }
     found
 }
@@ -212,5 +219,11 @@ mod tests {
         let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
         let gone: Vec<_> = gone.iter().map(|it| it.manifest.name.as_str()).collect();
         assert_eq!(gone, ["20", "40"]);
+
+        // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
+        let snapshot = folder.join("20261220T020000Z-20-x.db");
+        store.put(&snapshot, "x".into()).await.expect("room");
+        let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
+        assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
     }
 }

@@ -3,7 +3,11 @@
 //! Owns: finding them, and telling apart clusters that had one name.
 //! Always holds: which backup somebody means is never guessed: where several clusters have one, they are listed.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use futures::TryStreamExt;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
@@ -105,6 +109,15 @@ pub(super) struct OfCluster {
     pub(super) manifests: Vec<Path>,
     /// The files of its log, by their first revision.
     pub(super) log: BTreeMap<History, Vec<File>>,
+    /// Every file that was listed.
+    all: BTreeSet<Path>,
+}
+
+impl OfCluster {
+    /// Whether the snapshot of a backup is in the store. In a replicated bucket, its manifest may arrive hours earlier.
+    pub(super) fn has_snapshot(&self, backup: &Stored) -> bool {
+        self.all.contains(&backup.database())
+    }
 }
 
 /// Files of a log by whose they are, each by their first revision.
@@ -135,11 +148,11 @@ pub(super) async fn by_uid(
     }
     let of_cluster = |files: Vec<Path>| {
         let log = logs(&files);
-        let manifests = files.into_iter().filter(|it| it.as_ref().ends_with(MANIFEST));
-        let mut manifests: Vec<Path> = manifests.collect();
+        let manifests = files.iter().filter(|it| it.as_ref().ends_with(MANIFEST));
+        let mut manifests: Vec<Path> = manifests.cloned().collect();
         // Names begin with the time.
         manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
-        OfCluster { manifests, log }
+        OfCluster { manifests, log, all: files.into_iter().collect() }
     };
     let found = files.into_iter().map(|(uid, files)| (uid, of_cluster(files)));
     Ok(found.filter(|(_, it)| !it.manifests.is_empty() || !it.log.is_empty()).collect())

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 
 use super::{
-    AgentContext, BackupJob, Done, LATEST,
+    AgentContext, BackupJob, Done, LATEST, LATEST_TARGET,
     backup::BackupFailed,
     fetch::FetchFailed,
     find::{Wanted, find},
@@ -29,9 +29,10 @@ pub(super) async fn check(
     let reader = made.as_ref().ok().and_then(|it| it.backup.etcd_version.parse().ok());
     let way = async {
         let keys = &Identities::read(&job.identities, &*context.folder).await?;
+        let name = job.opens.as_deref().filter(|it| *it != LATEST_TARGET);
         let wanted = Wanted {
-            from: job.opens.as_deref().unwrap_or(LATEST),
-            by_name: job.opens.is_some(),
+            from: name.unwrap_or(LATEST),
+            by_name: name.is_some(),
             to: job.leads_to,
             prefix: job.store.prefix(),
             reader,

@@ -55,7 +55,7 @@ pub struct EtcdBackupSpec {
     /// What was written and cannot be, in words for people.
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
-    pub(crate) refused: Vec<String>,
+    pub(crate) refused: Vec<super::SpecError>,
 }
 
 impl<'de> Deserialize<'de> for EtcdBackupSpec {
@@ -95,6 +95,9 @@ pub struct EtcdBackupStatus {
     /// What is waited for, or why the backup failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The kind of problem that `message` describes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<BackupWaitReason>,
     /// Number of pods that were started for the backup.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub attempts: u32,
@@ -137,7 +140,31 @@ pub struct EtcdBackupStatus {
     pub completed: Option<Time>,
 }
 
+/// Why a backup is not complete.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackupWaitReason {
+    /// The backup pod has not run: it cannot be created or started.
+    NotStarted,
+    /// The cluster has no healthy member to read from.
+    NoHealthyMember,
+    /// The member did not deliver a snapshot.
+    MemberUnavailable,
+    /// The store did not accept the snapshot.
+    UploadFailed,
+    /// The backup precedes a restore whose source is not in the store, or cannot be decrypted.
+    RestoreSourceUnusable,
+    /// The backup precedes a restore, and the members' image has no etcdutl.
+    EtcdutlMissing,
+    /// The backup pod failed for another reason.
+    AttemptFailed,
+}
+
 impl EtcdBackupStatus {
+    /// The same with this explanation of why the backup is not complete.
+    pub(crate) fn because(self, reason: BackupWaitReason, message: String) -> Self {
+        Self { reason: Some(reason), message: Some(message), ..self }
+    }
+
     /// Whether it takes a secret key to read the backup.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {

@@ -146,7 +146,7 @@ pub struct EtcdClusterSpec {
     /// What was written and cannot be, in words for people.
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
-    pub(crate) refused: Vec<String>,
+    pub(crate) refused: Vec<super::SpecError>,
 
     /// Whether encryption was asked for in a spec that cannot be followed. Nothing is stored then.
     #[serde(skip_serializing_if = "super::is_not_written")]

@@ -178,6 +178,6 @@ mod tests {
             assert!(!spec.refused.is_empty(), "{written}");
             assert!(!format!("{spec:?}").to_uppercase().contains(&key[30..]), "{written}");
         }
-        assert_eq!(read(json!({"identitySecretRef": "age-secret-key-1"})).refused, [""; 0]);
+        assert_eq!(read(json!({"identitySecretRef": "age-secret-key-1"})).refused, []);
     }
 }

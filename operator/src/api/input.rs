@@ -13,6 +13,7 @@ use k8s_openapi::{
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
+use super::SpecError;
 use crate::quantity;
 
 /// Fields whose text is the user's own: a blank at its end may be meant.
@@ -30,7 +31,7 @@ pub(super) const RESTORE_TARGET: &str = "restore-target";
 /// A spec that was read.
 pub(super) struct Input {
     fields: Map<String, Value>,
-    refused: Vec<String>,
+    refused: Vec<SpecError>,
 }
 
 /// The schema of the spec in a definition, without its prose.
@@ -71,24 +72,26 @@ impl Input {
         match serde_json::from_value(self.fields.remove(field)?) {
             Ok(value) => Some(value),
             Err(error) => {
-                self.refused.push(format!("spec.{field} cannot be read: {error}"));
+                let path = format!("spec.{field}");
+                self.refused
+                    .push(SpecError { message: format!("{path} cannot be read: {error}"), path });
                 None
             }
         }
     }
 
     /// What is wrong, each with its place.
-    pub(super) fn refused(self) -> Vec<String> {
+    pub(super) fn refused(self) -> Vec<SpecError> {
         self.refused
     }
 }
 
 /// A walk along value and schema.
-struct Reader<'a>(&'a mut Vec<String>);
+struct Reader<'a>(&'a mut Vec<SpecError>);
 
 impl Reader<'_> {
-    fn refuse(&mut self, why: String) -> Option<Value> {
-        self.0.push(why);
+    fn refuse(&mut self, path: &str, message: String) -> Option<Value> {
+        self.0.push(SpecError { path: path.to_owned(), message });
         None
     }
 
@@ -129,8 +132,10 @@ impl Reader<'_> {
                 None => {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
                     let names = names.join(", ");
-                    return self
-                        .refuse(format!("{path} is {bare}: write fields below it ({names})"));
+                    return self.refuse(
+                        path,
+                        format!("{path} is {bare}: write fields below it ({names})"),
+                    );
                 }
             },
         };
@@ -154,7 +159,7 @@ impl Reader<'_> {
         let mut missing = required.filter_map(Value::as_str).filter(|it| !read.contains_key(*it));
         match missing.next() {
             Some(_) if self.0.len() > before => None,
-            Some(name) => self.refuse(format!("{path}.{name} is missing")),
+            Some(name) => self.refuse(path, format!("{path}.{name} is missing")),
             None => Some(Value::Object(read)),
         }
     }
@@ -176,13 +181,19 @@ impl Reader<'_> {
         let Some(meant) = names.find(|known| is_nearly(&name, known)) else {
             let names: Vec<_> = known.keys().cloned().collect();
             let names = names.join(", ");
-            self.refuse(format!("{path}.{name} is no field: there are {names}"));
+            self.refuse(
+                &format!("{path}.{name}"),
+                format!("{path}.{name} is no field: there are {names}"),
+            );
             return None;
         };
         if meant.eq_ignore_ascii_case(&name) {
             return known.get_key_value(meant).map(|(name, it)| (name.clone(), it));
         }
-        self.refuse(format!("{path}.{name} is no field: write {meant}"));
+        self.refuse(
+            &format!("{path}.{meant}"),
+            format!("{path}.{name} is no field: write {meant}"),
+        );
         None
     }
 
@@ -193,7 +204,8 @@ impl Reader<'_> {
         };
         if schema["maxItems"].as_u64().is_some_and(|most| items.len() as u64 > most) {
             let most = &schema["maxItems"];
-            return self.refuse(format!("{path} has {} items: {most} are the most", items.len()));
+            return self
+                .refuse(path, format!("{path} has {} items: {most} are the most", items.len()));
         }
         let items = items.into_iter().enumerate();
         let items = items
@@ -217,7 +229,7 @@ impl Reader<'_> {
         };
         match number.filter(fits) {
             Some(number) => Some(json!(number)),
-            None => self.refuse(format!("{path} is {value}: write {wanted}")),
+            None => self.refuse(path, format!("{path} is {value}: write {wanted}")),
         }
     }
 
@@ -225,7 +237,7 @@ impl Reader<'_> {
         let text = value.as_str().map_or_else(|| value.to_string(), quantity::meant);
         match quantity::thousandths(&Quantity(text.clone())) {
             Some(_) => Some(Value::String(text)),
-            None => self.refuse(format!("{path} is {value}: write an amount such as 8Gi")),
+            None => self.refuse(path, format!("{path} is {value}: write an amount such as 8Gi")),
         }
     }
 
@@ -235,7 +247,7 @@ impl Reader<'_> {
             (Value::Bool(_), _) => Some(value.clone()),
             (_, "true" | "yes" | "on") => Some(json!(true)),
             (_, "false" | "no" | "off") => Some(json!(false)),
-            _ => self.refuse(format!("{path} is {value}: write true or false")),
+            _ => self.refuse(path, format!("{path} is {value}: write true or false")),
         }
     }
 
@@ -249,7 +261,7 @@ impl Reader<'_> {
             }
             Value::String(text) => text.trim().to_owned(),
             Value::Bool(_) | Value::Number(_) => value.to_string(),
-            other => return self.refuse(format!("{path} is {other}: write text")),
+            other => return self.refuse(path, format!("{path} is {other}: write text")),
         };
         if let Some(words) = words {
             let mut known = words.iter().filter_map(Value::as_str);
@@ -258,15 +270,15 @@ impl Reader<'_> {
             }
             let last = known.next_back().unwrap_or_default();
             let others = known.collect::<Vec<_>>().join(", ");
-            return self.refuse(format!("{path} is {text:?}: write {others} or {last}"));
+            return self.refuse(path, format!("{path} is {text:?}: write {others} or {last}"));
         }
         let length = text.chars().count() as u64;
         if schema["minLength"].as_u64().is_some_and(|least| length < least) {
-            return self.refuse(format!("{path} is empty"));
+            return self.refuse(path, format!("{path} is empty"));
         }
         match schema["maxLength"].as_u64().filter(|most| length > *most) {
             Some(most) => {
-                self.refuse(format!("{path} has {length} characters: {most} are the most"))
+                self.refuse(path, format!("{path} has {length} characters: {most} are the most"))
             }
             None => Some(Value::String(text)),
         }
@@ -410,7 +422,7 @@ mod tests {
             (json!(null), json!({})),
         ] {
             let read = cluster(written.clone());
-            assert_eq!(read.refused, [""; 0], "{written}");
+            assert_eq!(read.refused, [], "{written}");
             assert_eq!(read, cluster(clean), "{written}");
         }
         let off = cluster(json!({"tls": false})).tls.map(|tls| tls.mode);
@@ -472,7 +484,7 @@ mod tests {
         }))
         .expect("a user");
         assert_eq!(user.permissions[0].prefix.as_deref(), Some("/shop/ "), "a key is a key");
-        assert_eq!(user.refused, [""; 0]);
+        assert_eq!(user.refused, []);
         for spec in [json!({}), json!({"clusterRef": 5, "permissions": [{}]}), json!([])] {
             let user: EtcdUserSpec = serde_json::from_value(spec.clone()).expect("a user");
             assert!(!user.refused.is_empty(), "{spec}");

@@ -8,8 +8,8 @@ use jiff::{Span, Timestamp};
 
 use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
-    EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, Store,
-    TlsOptions,
+    EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, SpecError,
+    Store, TlsOptions,
     flags::{discord, refusal},
     google_audiences, has_secret_key, recipients,
 };
@@ -21,37 +21,45 @@ const NOT_PRUNED: &str = "argocd.argoproj.io/sync-options";
 pub(super) type Broken = Vec<String>;
 
 impl EtcdClusterSpec {
-    pub(super) fn broken(&self) -> Broken {
-        let mut broken = self.options.broken();
-        broken.extend(self.tls.iter().filter_map(TlsOptions::broken));
-        broken.extend(self.maintenance.iter().flat_map(Maintenance::broken));
-        broken.extend(self.pod_template.broken());
-        broken.extend(self.client_service.iter().flat_map(ClientService::broken));
+    pub(super) fn broken(&self) -> Vec<SpecError> {
         let pruned = self.storage.metadata.annotations.keys();
         let pruned = pruned.map(String::as_str).find(|key| *key == NOT_PRUNED);
-        broken.extend(self.storage.metadata.reserved().or(pruned).map(|key| {
+        let reserved = self.storage.metadata.reserved().or(pruned).map(|key| {
             format!("spec.storage.metadata has {key}, which is reserved: choose another key")
-        }));
-        broken.extend(self.backup.iter().flat_map(BackupOptions::broken));
-        broken.extend(self.bootstrap.iter().flat_map(Bootstrap::broken));
-        broken
+        });
+        let sections: [(&str, Broken); 8] = [
+            ("spec.options", self.options.broken()),
+            ("spec.tls", self.tls.iter().filter_map(TlsOptions::broken).collect()),
+            ("spec.maintenance", self.maintenance.iter().flat_map(Maintenance::broken).collect()),
+            ("spec.podTemplate", self.pod_template.broken()),
+            (
+                "spec.clientService",
+                self.client_service.iter().flat_map(ClientService::broken).collect(),
+            ),
+            ("spec.storage", reserved.into_iter().collect()),
+            ("spec.backup", self.backup.iter().flat_map(BackupOptions::broken).collect()),
+            ("spec.bootstrap", self.bootstrap.iter().flat_map(Bootstrap::broken).collect()),
+        ];
+        sections
+            .into_iter()
+            .flat_map(|(path, messages)| SpecError::all_at(path, messages))
+            .collect()
     }
 }
 
 impl EtcdBackupSpec {
-    pub(super) fn broken(&self) -> Broken {
-        let store = self.store.iter();
-        store.flat_map(|it| it.broken("spec.store")).collect()
+    pub(super) fn broken(&self) -> Vec<SpecError> {
+        SpecError::all_at("spec.store", self.store.iter().flat_map(|it| it.broken("spec.store")))
     }
 }
 
 impl EtcdUserSpec {
-    pub(super) fn broken(&self) -> Broken {
+    pub(super) fn broken(&self) -> Vec<SpecError> {
         let all = self.permissions.iter().enumerate();
         let unclear = all.filter(|(_, it)| it.key.is_some() == it.prefix.is_some());
-        unclear
-            .map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix"))
-            .collect()
+        let messages =
+            unclear.map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix"));
+        SpecError::all_at("spec.permissions", messages)
     }
 }
 

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BackupStatus, RetentionPolicy, TlsStatus, schema};
+use super::{BackupStatus, RestoreStatus, RetentionPolicy, TlsStatus, schema};
 
 /// Observed state of the etcd cluster.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
@@ -57,6 +57,10 @@ pub struct EtcdClusterStatus {
     /// Number of quorum recoveries: restarts of the cluster from one surviving member.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub recoveries: u32,
+    /// When the last quorum recovery took place. Older backups may have writes that the cluster no longer has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::time")]
+    pub recovered_at: Option<Time>,
     /// The last recovery for which the volumes of the other members have been set aside.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
@@ -71,6 +75,15 @@ pub struct EtcdClusterStatus {
     /// the next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_at_index: Option<u64>,
+    /// While quorum is lost: the last revision in the continuous backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub logged_revision: Option<i64>,
+    /// Annotations that the conditions ask the user to set, the recommended one first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_approvals: Vec<PendingApproval>,
+    /// The last restore, or the one in progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreStatus>,
     /// PersistentVolumes that recoveries have set aside, since they may hold writes that the survivor
     /// lacked. Delete them when nobody needs them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -88,7 +101,26 @@ pub struct EtcdClusterStatus {
     pub conditions: Vec<Condition>,
 }
 
+/// An annotation with which the user can approve a step.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingApproval {
+    /// Key of the annotation.
+    pub annotation: String,
+    /// Its value. Absent where the value is the current time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// Reason of the condition that explains the step.
+    pub reason: String,
+}
+
 impl EtcdClusterStatus {
+    /// The same for a CRD before revision 25.
+    pub(crate) fn without_restore_fields(self) -> Self {
+        let (recovered_at, logged_revision, restore) = (None, None, None);
+        Self { recovered_at, logged_revision, restore, pending_approvals: Vec::new(), ..self }
+    }
+
     /// The same for a CRD without `beganAgain`; None where nobody has.
     pub(crate) fn without_began_again(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
@@ -112,6 +144,7 @@ impl EtcdClusterStatus {
             members: self.members.into_iter().map(MemberStatus::without_later_fields).collect(),
             ..self
         }
+        .without_restore_fields()
     }
 }
 

@@ -58,7 +58,7 @@ pub struct EtcdUserSpec {
     /// What was written and cannot be, in words for people.
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
-    pub(crate) refused: Vec<String>,
+    pub(crate) refused: Vec<super::SpecError>,
 }
 
 impl<'de> Deserialize<'de> for EtcdUserSpec {

@@ -13,9 +13,10 @@ use kube::ResourceExt;
 
 use super::is_of_before;
 use crate::{
-    agent::Done,
-    api::{BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store},
-    observe::{AgentPod, AgentState},
+    agent::{Done, split_reason},
+    api::{BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store},
+    legacy,
+    observe::{AgentPod, AgentState, lacks_etcdutl},
 };
 
 /// A backup is given up this long after it was asked for, if its last pod has failed.
@@ -32,9 +33,6 @@ const NEXT_TURN: SignedDuration = SignedDuration::from_secs(2);
 
 /// The annotation of a backup that a schedule has asked for: it is kept by the schedule's rule.
 pub(crate) const SCHEDULED: &str = "etcd.etcd.io/scheduled";
-
-/// How the message on a failed pod begins.
-const ATTEMPT: &str = "attempt ";
 
 /// What is seen of a backup.
 pub struct Seen<'a> {
@@ -104,22 +102,21 @@ pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
         let why = format!(
             "{name} became another etcd cluster before this backup was made: what was there before a restore is in the EtcdBackup with the annotation etcd.etcd.io/before-restore, if there is one"
         );
-        return give_up(seen, status, why);
+        return give_up(seen, status.because(BackupWaitReason::NotStarted, why));
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     match pod.map(|pod| &pod.state) {
         Some(AgentState::Running { trouble: Some(why) })
             if is_late(seen, now) && pod.is_some_and(|pod| never_starts(pod, now)) =>
         {
-            let why = format!("{ATTEMPT}{} never began: {why}", status.attempts);
-            give_up(seen, status, why)
+            let message = format!("attempt {} never began: {why}", status.attempts);
+            give_up(seen, status.because(not_started(why), message))
         }
-        Some(AgentState::Running { trouble }) => {
-            // Why the attempt before this one failed stays of interest until one succeeds.
-            let before = status.message.clone();
-            let before = before.filter(|it| it.starts_with(ATTEMPT));
-            let message = trouble.clone().or(before);
-            Step::tell(EtcdBackupStatus { message, ..status }, Some(LOOK_AGAIN))
+        Some(AgentState::Running { trouble: Some(why) }) => {
+            Step::tell(status.because(not_started(why), why.clone()), Some(LOOK_AGAIN))
+        }
+        Some(AgentState::Running { trouble: None }) => {
+            Step::tell(without_solved_problem(status), Some(LOOK_AGAIN))
         }
         Some(AgentState::Succeeded { message }) => succeeded(seen, status, message, now),
         Some(AgentState::Failed { message, finished }) => {
@@ -127,6 +124,23 @@ pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
         }
         // The first one, or one that somebody has deleted, or whose node is lost.
         None => begin(seen, status, now),
+    }
+}
+
+fn not_started(trouble: &str) -> BackupWaitReason {
+    match lacks_etcdutl(trouble) {
+        true => BackupWaitReason::EtcdutlMissing,
+        false => BackupWaitReason::NotStarted,
+    }
+}
+
+/// Clears what kept a pod from starting, now that one runs. Why an earlier attempt failed stays until one succeeds.
+fn without_solved_problem(status: EtcdBackupStatus) -> EtcdBackupStatus {
+    match status.reason.or(status.message.as_deref().map(legacy::backup_wait_reason)) {
+        Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
+            EtcdBackupStatus { message: None, reason: None, ..status }
+        }
+        _ => status,
     }
 }
 
@@ -142,16 +156,15 @@ fn status(seen: &Seen<'_>) -> EtcdBackupStatus {
 #[must_use]
 pub fn held_up(seen: &Seen<'_>, why: String, refused: bool, now: Timestamp) -> Step {
     let comes_again = seen.backup.annotations().contains_key(SCHEDULED);
+    let status = status(seen).because(BackupWaitReason::NotStarted, why);
     if is_late(seen, now) && (refused || comes_again) {
-        return give_up(seen, status(seen), why);
+        return give_up(seen, status);
     }
-    let again = if refused { PAUSE } else { NEXT_TURN };
-    Step::tell(EtcdBackupStatus { message: Some(why), ..status(seen) }, Some(again))
+    Step::tell(status, Some(if refused { PAUSE } else { NEXT_TURN }))
 }
 
-fn give_up(seen: &Seen<'_>, status: EtcdBackupStatus, why: String) -> Step {
-    let (phase, message) = (BackupPhase::Failed, Some(why));
-    Step::end(seen, EtcdBackupStatus { phase, message, ..status })
+fn give_up(seen: &Seen<'_>, status: EtcdBackupStatus) -> Step {
+    Step::end(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
 }
 
 /// Whether what fails now is not tried again.
@@ -168,8 +181,8 @@ fn never_starts(pod: &AgentPod, now: Timestamp) -> bool {
 fn succeeded(seen: &Seen<'_>, status: EtcdBackupStatus, words: &str, now: Timestamp) -> Step {
     let Ok(Done { backup, pruned }) = serde_json::from_str::<Done>(words) else {
         let message = format!("the pod said that it is done, and not what it has made: {words:?}");
-        let (phase, message) = (BackupPhase::Failed, Some(message));
-        return Step::tell(EtcdBackupStatus { phase, message, ..status }, None);
+        let status = status.because(BackupWaitReason::AttemptFailed, message);
+        return Step::tell(EtcdBackupStatus { phase: BackupPhase::Failed, ..status }, None);
     };
     let store = status.store.clone().unwrap_or_default();
     // One that came back without its status, or whose name was used before.
@@ -183,6 +196,7 @@ fn succeeded(seen: &Seen<'_>, status: EtcdBackupStatus, words: &str, now: Timest
     let status = EtcdBackupStatus {
         phase: BackupPhase::Completed,
         message: Some(message).filter(|_| was_there),
+        reason: None,
         location: Some(store.url(&backup.path)),
         cluster: Some(backup.cluster),
         revision: Some(backup.revision),
@@ -206,13 +220,13 @@ fn failed(
     finished: Timestamp,
     now: Timestamp,
 ) -> Step {
-    let status = EtcdBackupStatus {
-        message: Some(format!("{ATTEMPT}{} failed: {why}", status.attempts)),
-        ..status
-    };
+    let (why, reason) = split_reason(why);
+    let message = format!("attempt {} failed: {why}", status.attempts);
+    let reason = reason.or(lacks_etcdutl(why).then_some(BackupWaitReason::EtcdutlMissing));
+    let status =
+        status.because(reason.unwrap_or_else(|| legacy::backup_wait_reason(&message)), message);
     if is_late(seen, now) {
-        let why = status.message.clone().unwrap_or_default();
-        return give_up(seen, status, why);
+        return give_up(seen, status);
     }
     let doubled = PAUSE * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
     let pause = doubled.min(PAUSE_AT_MOST) - now.duration_since(finished);
@@ -227,10 +241,12 @@ fn begin(seen: &Seen<'_>, status: EtcdBackupStatus, now: Timestamp) -> Step {
     let number = status.attempts + 1;
     let (member, store) = match source::find(seen, number) {
         Ok(found) => found,
-        Err(missing) if is_late(seen, now) => return give_up(seen, status, missing),
-        Err(missing) => {
+        Err((reason, missing)) => {
+            let status = status.because(reason, missing);
+            if is_late(seen, now) {
+                return give_up(seen, status);
+            }
             // The pod that failed last has nothing to add, and its cluster may be gone.
-            let status = EtcdBackupStatus { message: Some(missing), ..status };
             return Step { again: Some(LOOK_AGAIN), ..Step::end(seen, status) };
         }
     };

@@ -390,7 +390,13 @@ impl Context {
         let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
         match write_status(&backups, &backup.name_any(), seen, status).await {
             Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
-            // The CRD is one of an earlier release: a backup is worth more than this field.
+            // The CRD is one of an earlier release: a backup is worth more than these fields.
+            Err(kube::Error::Api(answer))
+                if answer.message.contains(UNKNOWN_FIELD) && status.reason.is_some() =>
+            {
+                let status = EtcdBackupStatus { reason: None, ..status.clone() };
+                Box::pin(self.write(backup, &status)).await
+            }
             Err(kube::Error::Api(answer))
                 if answer.message.contains(UNKNOWN_FIELD) && status.cluster_id.is_some() =>
             {

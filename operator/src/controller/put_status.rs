@@ -24,16 +24,49 @@ use crate::{
 /// Somebody may have installed the new one meanwhile.
 const TRY_AGAIN: Duration = Duration::from_secs(60);
 
-/// When the API server last refused a field that the CRD in the cluster does not have.
+/// When the API server last refused fields that the CRD in the cluster does not have.
 #[derive(Default)]
-pub(super) struct OldCrd(Mutex<Option<Instant>>);
+pub(super) struct OldCrd {
+    /// Fields that the first release did not have.
+    later_fields: Refused,
+    /// Only the fields about restores and approvals.
+    restore_fields: Refused,
+}
 
 impl OldCrd {
+    /// Whether the CRD is that of the first release.
     pub(super) fn is_known(&self) -> bool {
+        self.later_fields.is_recent()
+    }
+
+    /// Notes that the API server has refused `status`, and returns it with fewer fields.
+    fn reduce(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
+        let without_restore = status.clone().without_restore_fields();
+        let (refused, reduced) = match status.without_began_again() {
+            _ if without_restore != *status => (&self.restore_fields, without_restore),
+            // Only an accident sets this field, and all clusters would lose what their CRD does have.
+            Some(reduced) => return reduced,
+            None => (&self.later_fields, status.clone().as_of_first_release()),
+        };
+        if refused.notice() {
+            warn!(
+                "the CRD is older than this operator, which cannot tell all that it knows: install the \
+                 new one with `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+            );
+        }
+        reduced
+    }
+}
+
+#[derive(Default)]
+struct Refused(Mutex<Option<Instant>>);
+
+impl Refused {
+    fn is_recent(&self) -> bool {
         self.lock().is_some_and(|at| at.elapsed() < TRY_AGAIN)
     }
 
-    /// Notes it down. Whether it is news.
+    /// Records a refusal. Returns whether it is the first one.
     fn notice(&self) -> bool {
         self.lock().replace(Instant::now()).is_none()
     }
@@ -46,7 +79,11 @@ impl OldCrd {
 /// A status as far as the CRD in the cluster has fields for it. Server-side apply refuses unknown ones
 /// altogether, and nothing would be told any more.
 pub(super) fn as_known(context: &Context, status: EtcdClusterStatus) -> EtcdClusterStatus {
-    if context.old_crd.is_known() { status.as_of_first_release() } else { status }
+    match &context.old_crd {
+        crd if crd.is_known() => status.as_of_first_release(),
+        crd if crd.restore_fields.is_recent() => status.without_restore_fields(),
+        _ => status,
+    }
 }
 
 /// The words of the API server for a field that the schema does not have.
@@ -99,16 +136,7 @@ pub(super) async fn put_status_over(
         Err(kube::Error::Api(answer))
             if answer.message.contains(UNKNOWN_FIELD) && !context.old_crd.is_known() =>
         {
-            // Only an accident brings the latest field, and all clusters would lose what their CRD does have.
-            let status = status.without_began_again().unwrap_or_else(|| {
-                if context.old_crd.notice() {
-                    warn!(
-                        "the CRD is older than this operator, which cannot tell all that it knows: install the \
-                         new one with `operator crd | kubectl apply --server-side --force-conflicts -f -`"
-                    );
-                }
-                as_known(context, status.clone())
-            });
+            let status = context.old_crd.reduce(status);
             Box::pin(put_status_over(context, cluster, &status, version)).await
         }
         Err(error) => Err(error),

@@ -85,7 +85,8 @@ impl Surroundings<'_> {
         observed.others = Others::of(self.cluster, observed);
         observed.proves = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
         observed.is_backed_up = self.stores.is_backed_up(identity);
-        observed.restore = self.restores().look(observed, now).await;
+        (observed.restore, observed.restore_request) =
+            self.restores().look_with_request(observed, now).await;
         if observed.restore.is_none() {
             let name = restore_pod_name(identity);
             observed.unwanted_restore = self.stores.agent_pod(&name, identity);

@@ -149,11 +149,13 @@ fn words_of_failure(container: &ContainerStatus) -> Option<String> {
     })
 }
 
-/// Each runtime has its own words for a program that is not there.
+/// Whether a message quotes the container runtime's error for an image without etcdutl. Each runtime words it differently.
+pub(crate) fn lacks_etcdutl(message: &str) -> bool {
+    message.contains(ETCDUTL) && ["no such file", "not found"].iter().any(|it| message.contains(it))
+}
+
 fn explained(message: String) -> String {
-    let is_missing = ["no such file", "not found"];
-    let is_missing = is_missing.iter().any(|it| message.contains(it));
-    if is_missing && message.contains(ETCDUTL) {
+    if lacks_etcdutl(&message) {
         return format!(
             "{NO_ETCDUTL}: set spec.image to one that has it, as etcd's own have ({message})"
         );

@@ -32,6 +32,8 @@ pub struct Follower {
     pub outdated_since: Option<Timestamp>,
     /// When the container was started that could not go on without another full backup.
     pub wants_backup: Option<Timestamp>,
+    /// Its IP address, while its container runs.
+    pub ip: Option<String>,
 }
 
 impl Follower {
@@ -39,6 +41,8 @@ impl Follower {
         let status = pod.status.clone().unwrap_or_default();
         let mut containers = status.container_statuses.iter().flatten();
         let own = containers.find(|it| it.name == AGENT);
+        let is_running =
+            own.and_then(|it| it.state.as_ref()).is_some_and(|it| it.running.is_some());
         let gone_by = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
         let follows = gone_by.is_none() && own.is_some_and(|it| it.ready);
         let mut conditions = status.conditions.iter().flatten();
@@ -50,6 +54,7 @@ impl Follower {
         Self {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
+            ip: status.pod_ip.clone().filter(|_| is_running),
             made_from: pod.annotations().get(MADE_FROM).cloned(),
             silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !follows),
             why: ended

@@ -17,11 +17,13 @@ use super::{
     second_cluster,
 };
 use crate::{
+    agent::SAVED_REVISION,
     backend::Dial,
     causes::chain,
     etcd::{Database, MemberReport, WANTS_LOGIN},
     identity::{Identity, METRICS_PORT},
     page::metric,
+    resources::follow_pod,
 };
 
 /// Asks every member of the picture for its own word, and one of them for the membership.
@@ -75,7 +77,11 @@ pub async fn observe(
     }
     let begun = observed.status.cluster_id.is_some();
     if begun && !observed.membership.is_confirmed() {
-        let metrics = metrics(&observed, dial, [APPLIED, REVISION]).await;
+        let (metrics, logged) = futures::join!(
+            metrics(&observed, dial, [APPLIED, REVISION]),
+            logged_revision(&observed, dial)
+        );
+        observed.logged_revision = logged.max(observed.status.logged_revision);
         // How far a second cluster has got says nothing of this one.
         let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
         let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
@@ -87,6 +93,16 @@ pub async fn observe(
         }
     }
     observed
+}
+
+/// Asks the pod of the continuous backup for the last revision that it has stored.
+async fn logged_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
+    let log = &observed.backups.as_ref()?.log;
+    // An outdated pod may still report the log from before a recovery.
+    let pod = log.follower.as_ref().filter(|it| it.made_from == log.made_from)?;
+    let page = timeout(REPORT_WITHIN, dial.page(pod.ip.as_deref()?, follow_pod::PORT, "/metrics"));
+    let revision = metric(&page.await.ok()?.ok()?, SAVED_REVISION)?;
+    i64::try_from(revision).ok().filter(|it| *it > 0)
 }
 
 /// Which members are being sent the database. It matters only of a learner that is about to be given up.

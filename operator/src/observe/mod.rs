@@ -50,6 +50,7 @@ use crate::{
     tls::CertificatesState,
 };
 
+pub(crate) use agents::lacks_etcdutl;
 pub use agents::{AgentPod, AgentState, NO_ETCDUTL, agent_pod};
 pub use backups::Backups;
 pub(crate) use caches::with_unseen;
@@ -66,7 +67,7 @@ pub(crate) use others::dismissed;
 pub use others::{Host, HostCluster, HostMember, Others};
 pub use packed::{Packed, Packer};
 pub use refusals::refusal;
-pub use restores::{BEFORE_RESTORE, First, RestoreView, Restores};
+pub use restores::{BEFORE_RESTORE, First, RestoreRequest, RestoreView, Restores};
 pub(crate) use restores::{before_restore, first_data, has_begun};
 pub(crate) use second_cluster::may_have_first_file;
 pub(crate) use strangers::other_operator;
@@ -101,6 +102,8 @@ pub struct Observed {
     /// The revision that each running member has, by ordinal, as its metrics tell. One that was killed
     /// forgets the last entry that it had applied, and not what was in it. Asked only at the same time.
     pub revisions: BTreeMap<u32, u64>,
+    /// The last revision in the continuous backup. Asked only at the same time.
+    pub logged_revision: Option<i64>,
     /// Whose data is wrong, where etcd does not tell.
     pub corruption: Corruption,
     /// Learners that serve nobody yet and are being sent the database, by ordinal.
@@ -124,6 +127,8 @@ pub struct Observed {
     pub still_earlier: Vec<EarlierCluster>,
     /// The backup that the cluster is to begin with, or to have in place of what it has.
     pub restore: Option<RestoreView>,
+    /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
+    pub restore_request: Option<RestoreRequest>,
     /// Whether a snapshot of it is being read.
     pub is_backed_up: bool,
     /// What is known of its backups, where it has options for them.

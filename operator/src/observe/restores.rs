@@ -14,14 +14,15 @@ use super::{
     saved::{Made, has_all},
 };
 use crate::{
-    agent::{NO_IMAGE, WANTS_CERTIFICATES, WANTS_IDENTITY},
+    agent::{LATEST, LATEST_TARGET, NO_IMAGE, WANTS_CERTIFICATES, WANTS_IDENTITY},
     api::{
-        BackupOptions, BackupPhase, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, EtcdCluster,
-        SecretReference,
+        BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
+        EtcdCluster, RestorePhase, SecretReference,
     },
     causes::chain,
     desired::{Desired, RestoreSource},
     identity::{DATA_MOUNT, DRILL_ANNOTATION, Identity, RESTORE_ANNOTATION, data_dir},
+    legacy,
     moment::{MARK, Moment, NoMoment},
     resources::{agent_pod::restore_pod_name, member_config},
     version::EtcdVersion,
@@ -35,6 +36,9 @@ const RESTORES_SINCE: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 10 
 
 /// One that was given up is followed by another after this long.
 const AGAIN: SignedDuration = SignedDuration::from_hours(2);
+
+/// A backup that is this much older than the request was made for an earlier request with the same target.
+const EARLIER_REQUEST: SignedDuration = SignedDuration::from_mins(1);
 
 /// At the end of the user's word: without a backup of what is there.
 const ANYWAY: &str = "anyway";
@@ -91,14 +95,51 @@ pub struct RestoreView {
     pub first: First,
 }
 
-/// How it is told that Kubernetes has not answered.
-const UNANSWERED: &str = "failed to";
+/// The annotation that requests an in-place restore, and the typed causes behind its [`RestoreView`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoreRequest {
+    /// The annotation's value.
+    pub value: String,
+    /// Whether the source is an error only because the API server did not answer.
+    pub is_source_unknown: bool,
+    /// Why the backup of the current data is not complete.
+    pub backup_reason: Option<BackupWaitReason>,
+}
 
-impl RestoreView {
-    /// Whether it is only unknown for the moment where the backup is.
-    pub(crate) fn is_unknown(&self) -> bool {
-        let why = self.source.as_ref().err();
-        why.is_some_and(|why| why.starts_with(UNANSWERED))
+impl Observed {
+    /// Whether the source of the restore is unknown only for the moment.
+    pub(crate) fn is_restore_source_unknown(&self) -> bool {
+        let error = self.restore.as_ref().and_then(|it| it.source.as_ref().err());
+        match &self.restore_request {
+            Some(request) => request.is_source_unknown,
+            None => error.is_some_and(|it| legacy::is_transient(it)),
+        }
+    }
+}
+
+/// Why a restore has no source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum SourceError {
+    /// The API server did not answer, and the next reconcile asks again.
+    Transient(String),
+    /// The user has to change something.
+    Permanent(String),
+}
+
+impl SourceError {
+    fn api(action: &str, error: &kube::Error) -> Self {
+        Self::Transient(format!("failed to {action}: {}", chain(error)))
+    }
+
+    fn into_message(self) -> String {
+        let (Self::Transient(message) | Self::Permanent(message)) = self;
+        message
+    }
+}
+
+impl From<String> for SourceError {
+    fn from(message: String) -> Self {
+        Self::Permanent(message)
     }
 }
 
@@ -143,8 +184,8 @@ fn read<'a>(word: &'a str, cluster: &str) -> Option<Result<Wish<'a>, String>> {
         }
         _ => Some(Err(format!(
             "the annotation {RESTORE_ANNOTATION} has {word:?}: to restore an EtcdBackup in place of this \
-             cluster, write {cluster}/NAME, and {cluster}/@812344 or {cluster}/@2026-12-20T10:03:00Z to go back to a \
-             revision or a time"
+             cluster, write {cluster}/NAME; for point-in-time recovery, write {cluster}/@812344, \
+             {cluster}/@2026-12-20T10:03:00Z or {cluster}/@latest"
         ))),
     }
 }
@@ -164,6 +205,18 @@ fn with_keys(
     Ok(RestoreSource { keys, ..source })
 }
 
+/// The size of the last full backup before a target, as an estimate of the space that restoring it needs.
+fn size_at(backups: &[EtcdBackup], identity: &Identity, to: Option<Moment>) -> Option<i64> {
+    let name = Some(identity.full_name());
+    let own = backups.iter().filter_map(|it| it.status.as_ref()).filter(|it| it.cluster == name);
+    let before = own.filter(|it| match to {
+        Some(Moment::Revision(to)) => it.revision <= Some(to),
+        Some(Moment::Time(to)) => it.completed.as_ref().is_some_and(|it| it.0 <= to),
+        None => true,
+    });
+    before.max_by_key(|it| it.completed.as_ref().map(|it| it.0))?.size
+}
+
 /// Looks for what a cluster is to begin with.
 pub struct Restores<'a> {
     /// The API server.
@@ -181,28 +234,61 @@ pub struct Restores<'a> {
 impl Restores<'_> {
     /// The backup that is to be restored, if one is.
     pub async fn look(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
-        let (source, first) = match &observed.status.cluster_id {
-            None => (self.for_new().await?, First::Done),
-            Some(id) => self.in_place(id, observed, now).await?,
+        self.look_with_request(observed, now).await.0
+    }
+
+    /// The same, and the annotation that requests it. A rejected request has no view, and costs no API call.
+    pub(crate) async fn look_with_request(
+        &self,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> (Option<RestoreView>, Option<RestoreRequest>) {
+        let Some(id) = &observed.status.cluster_id else {
+            return (self.for_new().await.map(|source| self.view(source, First::Done)), None);
         };
+        let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
+        let Some((value, wish)) = value.and_then(|it| Some((it, read(it, id)?))) else {
+            return (None, None);
+        };
+        let mut request = RestoreRequest { value: value.clone(), ..RestoreRequest::default() };
+        let recorded =
+            observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(value));
+        if recorded.is_some_and(|it| it.phase == RestorePhase::Rejected) {
+            return (None, Some(request));
+        }
+        let since = recorded.and_then(|it| it.requested_at.as_ref()).map_or(now, |it| it.0);
+        let view = match self.in_place(id, wish, observed, (since, now)).await {
+            Ok((source, first, reason)) => {
+                request.backup_reason = reason;
+                self.view(Ok(source), first)
+            }
+            Err(error) => {
+                request.is_source_unknown = matches!(error, SourceError::Transient(_));
+                self.view(Err(error), First::Done)
+            }
+        };
+        (Some(view), Some(request))
+    }
+
+    fn view(&self, source: Result<RestoreSource, SourceError>, first: First) -> RestoreView {
         let source = match source {
             _ if !self.has_image => Err(NO_IMAGE.to_owned()),
             // Nobody watches a cluster that is made for a drill.
             _ if self.desired.version < RESTORES_SINCE && !self.is_drill() => Err(format!(
                 "etcd restores for a cluster with clients since {RESTORES_SINCE}: set spec.version to that or later"
             )),
-            source => source,
+            source => source.map_err(SourceError::into_message),
         };
         let identity = &self.desired.identity;
         let pod = self.stores.agent_pod(&restore_pod_name(identity), identity);
-        Some(RestoreView { source, pod, first })
+        RestoreView { source, pod, first }
     }
 
     fn is_drill(&self) -> bool {
         self.cluster.annotations().contains_key(DRILL_ANNOTATION)
     }
 
-    async fn for_new(&self) -> Option<Result<RestoreSource, String>> {
+    async fn for_new(&self) -> Option<Result<RestoreSource, SourceError>> {
         let restore = &self.cluster.spec.bootstrap.as_ref()?.restore;
         if restore.is_nothing() {
             return None;
@@ -234,83 +320,75 @@ impl Restores<'_> {
         let exact = self.is_drill();
         let to = restore.moment();
         let keys = restore.identity_secret_ref.clone().or_else(|| self.keys());
-        let found = found.and_then(|it| with_keys(it, keys, "spec.bootstrap.restore"));
-        Some(found.and_then(|source| to.map(|to| RestoreSource { exact, to, ..source })))
+        let found = found.and_then(|it| Ok(with_keys(it, keys, "spec.bootstrap.restore")?));
+        Some(found.and_then(|source| Ok(RestoreSource { exact, to: to?, ..source })))
     }
 
     fn keys(&self) -> Option<SecretReference> {
         self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
     }
 
-    /// For a cluster that is there: only on the user's word.
+    /// The source of an in-place restore, and the state of the backup that comes first. `since` is the time of the request.
     async fn in_place(
         &self,
         id: &str,
+        wish: Result<Wish<'_>, String>,
         observed: &Observed,
-        now: Timestamp,
-    ) -> Option<(Result<RestoreSource, String>, First)> {
-        let word = self.cluster.annotations().get(RESTORE_ANNOTATION)?;
-        let wish = read(word, id)?;
-        let found = async {
-            let wish = wish?;
-            let source = RestoreSource {
-                replaces: Some(id.to_owned()),
-                backed_up: outlived(&self.desired.identity, observed),
-                ..match wish.backup.strip_prefix(MARK) {
-                    Some(moment) => self.of_moment(moment, wish.backup).await?,
-                    None => self.of_backup(wish.backup).await?,
-                }
-            };
-            if has_begun(&self.desired.identity, observed) {
-                // Whoever answers from now on has the data of the backup.
-                return Ok((source, First::Done));
+        (since, now): (Timestamp, Timestamp),
+    ) -> Result<(RestoreSource, First, Option<BackupWaitReason>), SourceError> {
+        let wish = wish?;
+        let source = RestoreSource {
+            replaces: Some(id.to_owned()),
+            backed_up: outlived(&self.desired.identity, observed),
+            ..match wish.backup.strip_prefix(MARK) {
+                Some(moment) => self.of_moment(moment, wish.backup).await?,
+                None => self.of_backup(wish.backup).await?,
             }
-            let source = with_keys(source, self.keys(), "spec.backup")?;
-            let first = self.first(&source, observed, now).await;
-            if wish.anyway && may_go_without(first.as_ref().ok(), &source, observed) {
-                let unsaved = first != Ok(First::Done);
-                return Ok((RestoreSource { unsaved, ..source }, First::Done));
-            }
-            Ok((source, first?))
         };
-        Some(match found.await {
-            Ok((source, first)) => (Ok(source), first),
-            Err(why) => (Err(why), First::Done),
-        })
+        if has_begun(&self.desired.identity, observed) {
+            // Whoever answers from now on has the data of the backup.
+            return Ok((source, First::Done, None));
+        }
+        let source = with_keys(source, self.keys(), "spec.backup")?;
+        let first = self.first(&source, observed, (since, now)).await;
+        let is_saved = matches!(first, Ok((First::Done, _)));
+        let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
+        if wish.anyway && may_go_without(is_saved, reason, &source, observed) {
+            return Ok((RestoreSource { unsaved: !is_saved, ..source }, First::Done, None));
+        }
+        Ok((source, first?.0, reason))
     }
 
-    /// An earlier moment of this very cluster, out of the store that has all of its writes.
-    async fn of_moment(&self, moment: &str, word: &str) -> Result<RestoreSource, String> {
-        let to: Moment = moment.parse().map_err(|why: NoMoment| why.to_string())?;
-        let store = self.cluster.spec.backup.as_ref().map(|it| it.store.clone());
-        let store = store.ok_or("spec.backup.store does not say where earlier moments are")?;
+    /// A revision or time of this cluster, or its latest state, from the store that has all of its writes.
+    async fn of_moment(&self, moment: &str, word: &str) -> Result<RestoreSource, SourceError> {
+        let (to, name) = match moment.trim().eq_ignore_ascii_case(LATEST) {
+            true => (None, LATEST_TARGET),
+            false => (Some(moment.parse().map_err(|why: NoMoment| why.to_string())?), word),
+        };
+        let Some(options) = &self.cluster.spec.backup else {
+            return Err("spec.backup.store does not say where earlier moments are"
+                .to_owned()
+                .into());
+        };
+        let backups = self.own_backups().await?;
+        let mut statuses = backups.iter().filter_map(|it| it.status.as_ref());
+        let encrypts = options.encryption.is_some() || options.identity_secret_ref.is_some();
         Ok(RestoreSource {
-            store,
+            store: options.store.clone(),
             cluster: self.desired.identity.full_name(),
-            backup: word.to_owned(),
-            to: Some(to),
-            is_encrypted: self.has_encrypted().await?,
+            backup: name.to_owned(),
+            to,
+            size: size_at(&backups, &self.desired.identity, to),
+            is_encrypted: encrypts || statuses.any(EtcdBackupStatus::is_encrypted),
             ..RestoreSource::default()
         })
     }
 
-    /// Whether this cluster encrypts what it stores, or there is a sign that it did.
-    async fn has_encrypted(&self) -> Result<bool, String> {
-        let options = self.cluster.spec.backup.as_ref();
-        if options.is_some_and(|it| it.encryption.is_some() || it.identity_secret_ref.is_some()) {
-            return Ok(true);
-        }
-        let made = self.own_backups().await?;
-        Ok(made.iter().filter_map(|it| it.status.as_ref()).any(EtcdBackupStatus::is_encrypted))
-    }
-
     /// The EtcdBackups that were made for clusters of this name, and not by hand.
-    async fn own_backups(&self) -> Result<Vec<EtcdBackup>, String> {
+    async fn own_backups(&self) -> Result<Vec<EtcdBackup>, SourceError> {
         let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
         let known = self.backups().list(&ListParams::default().labels(&label)).await;
-        Ok(known
-            .map_err(|error| format!("{UNANSWERED} list EtcdBackups: {}", chain(&error)))?
-            .items)
+        Ok(known.map_err(|error| SourceError::api("list EtcdBackups", &error))?.items)
     }
 
     /// The backup of what is there.
@@ -318,8 +396,8 @@ impl Restores<'_> {
         &self,
         source: &RestoreSource,
         observed: &Observed,
-        now: Timestamp,
-    ) -> Result<First, String> {
+        (since, now): (Timestamp, Timestamp),
+    ) -> Result<(First, Option<BackupWaitReason>), SourceError> {
         let (identity, before) = (&self.desired.identity, before_restore(source));
         let known = self.own_backups().await?;
         let is_for_this =
@@ -329,32 +407,36 @@ impl Restores<'_> {
         let stamp = now.strftime("%Y%m%d%H%M%S");
         let missing = First::Make(format!("{}-{stamp}", identity.name));
         let Some(latest) = known.last() else {
-            return Ok(missing);
+            return Ok((missing, None));
         };
         let status = latest.status.clone().unwrap_or_default();
         let created = latest.creation_timestamp().map(|it| it.0);
         let made: Vec<Made> = known.iter().filter_map(|it| Made::of(it)).collect();
+        let is_of_earlier_request =
+            created.is_none_or(|it| since.duration_since(it) > EARLIER_REQUEST);
         Ok(match status.phase {
-            BackupPhase::Completed if has_all(&made, observed, now) => First::Done,
-            BackupPhase::Completed => missing,
+            BackupPhase::Completed if has_all(&made, observed, now) => (First::Done, None),
+            BackupPhase::Completed => (missing, None),
+            BackupPhase::Failed if is_of_earlier_request => (missing, None),
             // Given up an hour after it was asked for.
             BackupPhase::Failed if created.is_none_or(|it| now.duration_since(it) > AGAIN) => {
-                missing
+                (missing, None)
             }
-            phase => First::Awaited {
-                name: latest.name_any(),
-                message: status.message,
-                failed: phase == BackupPhase::Failed,
-            },
+            phase => {
+                let reason =
+                    status.reason.or(status.message.as_deref().map(legacy::backup_wait_reason));
+                let (name, failed) = (latest.name_any(), phase == BackupPhase::Failed);
+                (First::Awaited { name, message: status.message, failed }, reason)
+            }
         })
     }
 
     /// Where an EtcdBackup has its data.
-    async fn of_backup(&self, name: &str) -> Result<RestoreSource, String> {
+    async fn of_backup(&self, name: &str) -> Result<RestoreSource, SourceError> {
         let namespace = &self.desired.identity.namespace;
         let found = self.backups().get_opt(name).await;
-        let found = found
-            .map_err(|error| format!("{UNANSWERED} read EtcdBackup {name}: {}", chain(&error)))?;
+        let found =
+            found.map_err(|error| SourceError::api(&format!("read EtcdBackup {name}"), &error))?;
         let backup =
             found.ok_or_else(|| format!("there is no EtcdBackup named {name} in {namespace}"))?;
         let spec = backup.spec;
@@ -389,12 +471,14 @@ impl Restores<'_> {
                     ..RestoreSource::default()
                 })
             }
-            (phase, _, _) => Err(format!("EtcdBackup {name} is not complete: it is {phase:?}")),
+            (phase, _, _) => {
+                Err(format!("EtcdBackup {name} is not complete: it is {phase:?}").into())
+            }
         }
     }
 
     /// How backups are made today. A cluster that is made for a drill has none, and proves those of another one.
-    async fn options(&self) -> Result<Option<BackupOptions>, String> {
+    async fn options(&self) -> Result<Option<BackupOptions>, SourceError> {
         if !self.is_drill() {
             return Ok(self.cluster.spec.backup.clone());
         }
@@ -403,8 +487,8 @@ impl Restores<'_> {
         let namespace = &self.desired.identity.namespace;
         let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), namespace);
         let found = clusters.get_opt(of).await;
-        let found = found
-            .map_err(|error| format!("{UNANSWERED} read EtcdCluster {of}: {}", chain(&error)))?;
+        let found =
+            found.map_err(|error| SourceError::api(&format!("read EtcdCluster {of}"), &error))?;
         Ok(found.and_then(|it| it.spec.backup))
     }
 
@@ -414,14 +498,13 @@ impl Restores<'_> {
         &self,
         name: &str,
         spec: EtcdBackupSpec,
-    ) -> Result<Option<RestoreSource>, String> {
+    ) -> Result<Option<RestoreSource>, SourceError> {
         let (Identity { namespace, .. }, of) = (&self.desired.identity, &spec.cluster_ref.name);
         if *of != self.desired.identity.name {
             let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), namespace);
             let cluster = clusters.get_opt(of).await;
-            let cluster = cluster.map_err(|error| {
-                format!("{UNANSWERED} read EtcdCluster {of}: {}", chain(&error))
-            })?;
+            let cluster = cluster
+                .map_err(|error| SourceError::api(&format!("read EtcdCluster {of}"), &error))?;
             if cluster.is_some_and(|it| it.has_begun()) {
                 return Ok(None);
             }

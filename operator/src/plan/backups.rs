@@ -25,13 +25,15 @@ pub(super) fn tasks(
     let backups = observed.backups.as_ref().filter(|_| observed.status.cluster_id.is_some());
     // While a backup takes its place, one would be asked for of one cluster, and made of another.
     let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }));
+    // A scheduled backup prunes the store, which could delete the source of a pending restore.
+    let is_pinned = is_restoring || observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
     let all = [
         for_drill(desired, observed, plan, now),
         stop_restore(observed),
         before_restore(desired, observed, plan),
         // One that is made now would be old when the window opens.
         backups.filter(|_| !is_closed(desired, observed, now)).and_then(before_upgrade),
-        backups.filter(|_| !is_restoring).and_then(|it| scheduled(desired, it, now)),
+        backups.filter(|_| !is_pinned).and_then(|it| scheduled(desired, it, now)),
         follow::follow(desired, observed, is_restoring, now),
         compare(observed, plan),
     ];

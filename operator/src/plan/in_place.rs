@@ -14,11 +14,14 @@ use super::{
     rollout::unavailable_since, take_back,
 };
 use crate::{
-    agent::NO_WAY,
+    api::BackupWaitReason::{
+        EtcdutlMissing, MemberUnavailable, NoHealthyMember, RestoreSourceUnusable,
+    },
     desired::RestoreSource,
     etcd::Member,
     identity::RESTORE_ANNOTATION,
-    observe::{First, Membership, NO_ETCDUTL, Observed, has_begun},
+    legacy,
+    observe::{First, Membership, Observed, has_begun},
     validate::Desired,
 };
 
@@ -45,7 +48,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     let set = observed.stateful_set.as_ref();
     let runs = set.is_some_and(|set| set.replicas > 0);
     if let Some(view) = &observed.restore
-        && view.is_unknown()
+        && observed.is_restore_source_unknown()
         && !runs
     {
         // Whoever has stopped for a backup does not start for a question without an answer.
@@ -85,9 +88,7 @@ const WAY_ON: &str = "; what the spec lacks can be changed, and its pod is made 
 
 /// All members are stopped: whoever reads of a fault is told how they start again.
 fn with_way_back(mut plan: Plan) -> Plan {
-    if let Some(Waiting::Restoring { trouble: Some(trouble), fault: true }) = &mut plan.waiting
-        && !trouble.contains(RESTORE_ANNOTATION)
-    {
+    if let Some(Waiting::Restoring { trouble: Some(trouble), fault: true }) = &mut plan.waiting {
         trouble.push_str("; to have the cluster start as it was, remove the annotation ");
         trouble.push_str(RESTORE_ANNOTATION);
     }
@@ -151,7 +152,7 @@ pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting>
         Ok(source) => unfit(desired, observed, source),
     };
     if let Some(why) = refused {
-        return Some(Waiting::RestorePending { why, fault: true });
+        return Some(Waiting::RestorePending { why, fault: !observed.is_restore_source_unknown() });
     }
     let (why, fault) = match &view.first {
         First::Done => return None,
@@ -160,11 +161,12 @@ pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting>
         }
         First::Awaited { name, message, failed } => {
             let state = if *failed { "has failed" } else { "comes first" };
-            let says = |what: &str| message.as_ref().is_some_and(|it| it.contains(what));
-            let cannot = says(NO_ETCDUTL) || says(NO_WAY);
+            let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
+            let reason = reason.or(message.as_deref().map(legacy::backup_wait_reason));
+            let cannot = matches!(reason, Some(EtcdutlMissing | RestoreSourceUnusable));
             // Whatever else is in the way, an image or the store, is in the way of the restore too: to go without would end
             // there, with all members stopped.
-            let advice = match says("member ") && !cannot {
+            let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
                 true => "; end the annotation with /anyway to go without",
                 false => "",
             };

@@ -33,10 +33,13 @@ mod moves;
 mod names;
 mod others;
 mod peers;
+mod pending_approvals;
 mod question;
 mod recover;
+mod recovery_advice;
 mod replace;
 mod restore;
+pub(crate) mod restore_request;
 mod rollout;
 mod rules;
 mod shrink;
@@ -63,11 +66,14 @@ pub(crate) use grow::LEARNER_DEADLINE;
 pub(crate) use in_place::successor;
 pub use loss::{Loss, Survivor};
 pub(crate) use maintenance::is_closed;
+pub use pending_approvals::Approval;
+pub(crate) use pending_approvals::pending_approvals;
 pub use question::Question;
 
 pub use restore::Restoring;
 pub(crate) use rollout::is_made_by_newer;
 pub use rules::rule_names;
+pub(crate) use take_back::is_reverting;
 pub use task::{BackupReason, Task};
 pub(crate) use volumes::{are_growing, largest_volume};
 pub use waiting::Waiting;
@@ -99,6 +105,10 @@ pub struct Plan {
     pub on_hold: Option<Action>,
     /// What is to be done for the backup that the cluster begins with.
     pub restoring: Option<Restoring>,
+    /// Why the last attempt to restore has failed.
+    pub restore_failure: Option<String>,
+    /// The annotations that the advice in `waiting` asks the user to set.
+    pub approvals: Vec<Approval>,
     /// What else is to be done, in this order, whatever becomes of the rest.
     pub tasks: Vec<Task>,
     /// What stands in the way of more.
@@ -112,6 +122,9 @@ pub struct Plan {
 pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if desired.deleting {
         return Plan::default();
+    }
+    if observed.restore.is_some() && restore_request::rejection(desired, observed, now).is_some() {
+        return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
     let plan = for_members(desired, observed, now);
     let mut tasks = backups::tasks(desired, observed, &plan, now);
@@ -131,6 +144,8 @@ fn on_hold(plan: Plan) -> Plan {
         tasks: plan.tasks.into_iter().filter(|task| !task.is_for_members()).collect(),
         on_hold: plan.action,
         waiting: plan.waiting,
+        approvals: plan.approvals,
+        restore_failure: plan.restore_failure,
         rule: plan.rule,
         ..Plan::default()
     }
@@ -304,7 +319,10 @@ fn known(
     plan.rule = rule;
     match step {
         Step::Act(action) => return Plan { action: Some(action), ..plan },
-        Step::Wait(waiting) => plan.waiting = Some(waiting),
+        Step::Wait(waiting) => {
+            plan.approvals.extend(others::offered_removal(&cluster, &waiting));
+            plan.waiting = Some(waiting);
+        }
         Step::Settled => {}
     }
     plan.with(rules::grow_volumes(desired, observed))

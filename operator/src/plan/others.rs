@@ -6,26 +6,39 @@
 //! nothing.
 //! Deliberately does not know: how a cluster comes to have such members; see [`join`](super::join).
 
-use super::{Action, Cluster, Step, Waiting, moves, quorum};
+use super::{Action, Approval, Cluster, Step, Waiting, moves, quorum, recovery_advice::Advice};
 use crate::{
     etcd::Member,
     identity::{Identity, REMOVE_MEMBERS_ANNOTATION},
     observe::Observed,
 };
 
-/// The command by which members leave.
-pub(super) fn word<'a>(identity: &Identity, ids: impl Iterator<Item = &'a str>) -> String {
-    let Identity { name, namespace, .. } = identity;
-    let ids = ids.collect::<Vec<_>>().join(",");
-    let own = identity.short_uid();
-    format!(
-        "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {REMOVE_MEMBERS_ANNOTATION}={own}/{ids}`"
-    )
+/// The annotation that has these members removed.
+fn removal(identity: &Identity, ids: impl Iterator<Item = String>) -> Approval {
+    let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
+    Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
+}
+
+fn removal_of(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
+    removal(&cluster.desired.identity, members.iter().map(|it| format!("{:x}", it.id)))
 }
 
 fn word_for(cluster: &Cluster<'_>, members: &[&Member]) -> String {
-    let ids: Vec<String> = members.iter().map(|it| format!("{:x}", it.id)).collect();
-    word(&cluster.desired.identity, ids.iter().map(String::as_str))
+    removal_of(cluster, members).command(&cluster.desired.identity)
+}
+
+/// The removal that this waiting reason offers to the user, if any.
+pub(super) fn offered_removal(cluster: &Cluster<'_>, waiting: &Waiting) -> Option<Approval> {
+    match waiting {
+        Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
+            Some(removal_of(cluster, &cluster.others))
+        }
+        Waiting::VoterUnhealthy { member, .. } => {
+            let external = cluster.others.iter().find(|it| cluster.name_of(it.id) == *member)?;
+            Some(removal_of(cluster, &[external]))
+        }
+        _ => None,
+    }
 }
 
 /// Who is meant to stay: the user has not named them.
@@ -137,7 +150,7 @@ fn names(cluster: &Cluster<'_>) -> String {
 
 /// What is said instead of a way to begin anew from a member here, while those who were there before may serve without
 /// it: beginning anew would end them as soon as both sides meet again.
-pub(super) fn may_serve_elsewhere(identity: &Identity, observed: &Observed) -> Option<String> {
+pub(super) fn may_serve_elsewhere(identity: &Identity, observed: &Observed) -> Option<Advice> {
     let named = &observed.others.dismissed;
     let stays = |id: &str| u64::from_str_radix(id, 16).is_ok_and(|id| !named.contains(&id));
     let others = observed.recorded_others(identity).filter(|it| !it.learner);
@@ -146,9 +159,11 @@ pub(super) fn may_serve_elsewhere(identity: &Identity, observed: &Observed) -> O
         return None;
     }
     let names: Vec<&str> = others.iter().map(|it| it.name.as_str()).collect();
-    let word = word(identity, others.iter().map(|it| it.id.as_str()));
-    Some(format!(
+    let approval = removal(identity, others.iter().map(|it| it.id.clone()));
+    let word = approval.command(identity);
+    let message = format!(
         "{} were there before, and serve without the members here: have both sides reach each other again. Only if those never start again, say so first: {word}",
         names.join(", ")
-    ))
+    );
+    Some(Advice { message, approvals: vec![approval] })
 }

@@ -27,9 +27,9 @@ use super::{
     Action, Cluster, Loss, Plan, Restart, Step, Survivor, Waiting,
     approval::{is_another_outage, right_word, silent_long_enough},
     fence, first_trouble, others, quorum,
+    recovery_advice::{Advice, advice},
 };
 use crate::{
-    identity::{Identity, RECOVERY_ANNOTATION, RESTORE_ANNOTATION},
     observe::{ClaimView, Observed},
     resources::member_config,
     validate::Desired,
@@ -87,14 +87,17 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
         let claim = observed.claims.get(&it.ordinal);
         claim.is_some_and(|claim| claim.terminating)
     };
-    let advice = match survivor.filter(|it| is_doomed(it)) {
-        Some(survivor) => format!("{}: {DOOMED}", survivor.member),
-        None => match &elsewhere {
-            Some(elsewhere) => elsewhere.clone(),
-            None => advice(desired, observed, &loss, right.filter(|_| may_act)),
-        },
+    let has_advice = may_act || elsewhere.is_some();
+    let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
+        Some(survivor) => {
+            Advice { message: format!("{}: {DOOMED}", survivor.member), ..Advice::default() }
+        }
+        None => {
+            elsewhere.unwrap_or_else(|| advice(desired, observed, &loss, right.filter(|_| may_act)))
+        }
     };
     Plan {
+        approvals: if has_advice || loss.for_good() { approvals } else { Vec::new() },
         protected_voters: u32::try_from(config.len()).unwrap_or(u32::MAX),
         // Back from size 0, or the StatefulSet was deleted: as many pods as have a configuration.
         replicas: Some(replicas.max(pods)),
@@ -104,57 +107,12 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
             Waiting::MembershipUnknown {
                 why: why.to_owned(),
                 trouble: first_trouble(desired, observed),
-                advice: (may_act || elsewhere.is_some()).then_some(advice),
+                advice: has_advice.then_some(advice),
             }
         }),
         config: (!config.is_empty()).then_some(config),
         ..Plan::default()
     }
-}
-
-fn advice(desired: &Desired, observed: &Observed, loss: &Loss, word: Option<String>) -> String {
-    let Identity { name, namespace, .. } = &desired.identity;
-    let (Some(survivor), Some(word)) = (loss.survivors.first(), word) else {
-        if let Some((member, _)) = loss.silent.first() {
-            return format!(
-                "no member with data answers yet; {member} still has its volume: bring back its node"
-            );
-        }
-        let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
-        return format!(
-            "no member with data answers: bring back a node or a volume of one, or go back to an EtcdBackup, \
-             which keeps the volumes: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-             {RESTORE_ANNOTATION}={cluster}/BACKUP/anyway`"
-        );
-    };
-    let refused = match &desired.recovery_token {
-        Some(given) => {
-            format!("the annotation value {given:?} does not match this quorum loss; ")
-        }
-        None => String::new(),
-    };
-    let others = never_again(desired, observed);
-    let stop = observed.second_cluster.map(|_| {
-        let first = desired.identity.member(0);
-        format!("stop the clients, since {first} takes writes that will be lost; ")
-    });
-    let refused = refused + &stop.unwrap_or_default();
-    format!(
-        "{refused}if they cannot be brought back, recover from {survivor} alone, losing writes that only \
-         the others had: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-         {RECOVERY_ANNOTATION}={word}`{others}",
-        survivor = survivor.member,
-    )
-}
-
-/// Members that somebody else runs may have a majority without those here.
-fn never_again(desired: &Desired, observed: &Observed) -> String {
-    let others = observed.recorded_others(&desired.identity);
-    let names: Vec<&str> = others.map(|it| it.name.as_str()).collect();
-    if names.is_empty() {
-        return String::new();
-    }
-    format!("; before that, see to it that {} never start again", names.join(", "))
 }
 
 /// Stage 1: nobody but the survivor may start, and that one alone.

@@ -9,14 +9,12 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    Plan, Waiting, bootstrap, first_trouble,
-    waiting::{NOT_RESTORED, RESTORED},
-};
+use super::{Plan, Waiting, bootstrap, first_trouble};
 use crate::{
     agent::Done,
-    api::DEGRADED,
+    api::RestorePhase,
     desired::RestoreSource,
+    legacy,
     observe::{AgentPod, AgentState, ClaimView, Observed},
     quantity,
     resources::member_config,
@@ -98,12 +96,12 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 
 /// The next try. Until one succeeds, what the last one has failed for stays of interest.
 pub(super) fn again(step: Option<Restoring>, observed: &Observed) -> Plan {
-    let mut conditions = observed.status.conditions.iter();
-    let fault = conditions.find(|it| it.type_ == DEGRADED && it.status == "True");
-    let trouble = fault.and_then(|it| {
-        let told = it.message.strip_prefix(NOT_RESTORED).or(it.message.strip_prefix(RESTORED))?;
-        Some(told.strip_prefix(" (")?.strip_suffix(')')?.to_owned())
-    });
+    let trouble = match &observed.status.restore {
+        Some(restore) => {
+            restore.message.clone().filter(|_| restore.phase == RestorePhase::Restoring)
+        }
+        None => legacy::restore_failure(&observed.status),
+    };
     let lasts = trouble.is_some();
     waiting(step, trouble, lasts)
 }
@@ -242,5 +240,6 @@ pub(super) fn start(desired: &Desired, observed: &Observed) -> Plan {
 }
 
 pub(super) fn waiting(step: Option<Restoring>, trouble: Option<String>, fault: bool) -> Plan {
-    Plan { restoring: step, ..Plan::wait(Waiting::Restoring { trouble, fault }) }
+    let restore_failure = trouble.clone().filter(|_| fault);
+    Plan { restoring: step, restore_failure, ..Plan::wait(Waiting::Restoring { trouble, fault }) }
 }

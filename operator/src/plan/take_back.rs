@@ -7,7 +7,12 @@
 //! Deliberately does not know: how the cluster goes on; it is one whose members are away.
 
 use super::{Plan, recover, restore};
-use crate::{api::PROGRESSING, observe::Observed, validate::Desired};
+use crate::{
+    api::RestorePhase,
+    legacy,
+    observe::{Observed, has_begun},
+    validate::Desired,
+};
 
 /// What is told meanwhile.
 const TAKEN_BACK: &str =
@@ -15,18 +20,28 @@ const TAKEN_BACK: &str =
 
 /// The next step back. None while the restore goes on.
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
-    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
-    let is_stopping = replicas == 0 && observed.pods.values().all(|pod| pod.terminating);
-    if !is_wanted(observed) || !(is_stopping || does_not_start(observed)) {
+    if !is_reverting(desired, observed) {
         return None;
     }
-    let is_gone = is_stopping && observed.pods.is_empty() && is_told(observed);
+    let is_gone = is_stopping(observed) && observed.pods.is_empty() && is_told(observed);
     let before = recover::recorded(desired, observed);
     Some(Plan {
         config: (is_gone && !before.is_empty()).then_some(before),
         replicas: Some(0),
         ..restore::waiting(None, Some(TAKEN_BACK.to_owned()), false)
     })
+}
+
+/// Whether the user has withdrawn a restore whose first member does not run.
+pub(crate) fn is_reverting(desired: &Desired, observed: &Observed) -> bool {
+    has_begun(&desired.identity, observed)
+        && is_wanted(observed)
+        && (is_stopping(observed) || does_not_start(observed))
+}
+
+fn is_stopping(observed: &Observed) -> bool {
+    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    replicas == 0 && observed.pods.values().all(|pod| pod.terminating)
 }
 
 /// Whether the first member has not come to run with the data of the backup.
@@ -48,6 +63,8 @@ fn is_wanted(observed: &Observed) -> bool {
 }
 
 fn is_told(observed: &Observed) -> bool {
-    let mut conditions = observed.status.conditions.iter();
-    conditions.any(|it| it.type_ == PROGRESSING && it.message.contains(TAKEN_BACK))
+    match &observed.status.restore {
+        Some(restore) => restore.phase == RestorePhase::Reverting,
+        None => legacy::is_reverting(&observed.status),
+    }
 }

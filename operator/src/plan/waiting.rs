@@ -18,9 +18,9 @@ use crate::{
 };
 
 /// What is told of a restore, before its trouble in brackets.
-pub(super) const RESTORED: &str = "the backup is being restored";
+const RESTORED: &str = "the backup is being restored";
 /// The same where that is more than the usual course.
-pub(super) const NOT_RESTORED: &str = "the backup is not restored yet";
+const NOT_RESTORED: &str = "the backup is not restored yet";
 
 /// What stands in the way.
 #[expect(missing_docs, reason = "the messages in `told` say what most fields are")]

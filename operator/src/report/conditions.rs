@@ -37,7 +37,7 @@ pub(super) fn conditions(
 ) -> Vec<Condition> {
     let available = available(desired, observed, plan, gate, now);
     let is_running = phase == Phase::Running && available.status == "True";
-    let ready = match refusal(observed, plan, outcome).filter(|_| is_running) {
+    let ready = match refusal(desired, observed, plan, outcome, now).filter(|_| is_running) {
         Some((reason, message)) => truth(READY, false, reason, message),
         None if is_running && plan::are_growing(desired, observed) => {
             let message = "volumes are being resized".to_owned();
@@ -47,6 +47,12 @@ pub(super) fn conditions(
             Some(waiting @ Waiting::OthersStay { .. }) => {
                 let message = "the members here wait for a word: see the condition Progressing";
                 truth(READY, false, waiting.reason(), message.to_owned())
+            }
+            // A script that waits for Ready must not restart its clients just before all members stop.
+            Some(waiting @ (Waiting::RestorePending { .. } | Waiting::Restoring { .. }))
+                if is_running =>
+            {
+                truth(READY, false, waiting.reason(), waiting.to_string())
             }
             Some(waiting @ Waiting::OutsideWindow { is_edited: true, .. }) if is_running => {
                 truth(READY, false, waiting.reason(), waiting.to_string())
@@ -72,7 +78,16 @@ pub(super) fn conditions(
 }
 
 /// What the spec asks for and the cluster will not get.
-fn refusal(observed: &Observed, plan: &Plan, outcome: &Outcome) -> Option<(&'static str, String)> {
+fn refusal(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    outcome: &Outcome,
+    now: Timestamp,
+) -> Option<(&'static str, String)> {
+    if let Some(why) = plan::restore_request::rejection(desired, observed, now) {
+        return Some(("RestoreRejected", why));
+    }
     if let Outcome::NotNow { why: why @ NotNow::VolumeNotGrown(_), .. } = outcome {
         return Some((why.label(), why.to_string()));
     }
@@ -296,7 +311,7 @@ fn degraded(
     if let Some(message) = full(desired, observed) {
         return truth(DEGRADED, true, "NoSpace", message);
     }
-    if let Some((reason, message)) = refusal(observed, plan, outcome) {
+    if let Some((reason, message)) = refusal(desired, observed, plan, outcome, now) {
         return truth(DEGRADED, true, reason, message);
     }
     if let Some(message) = too_large(desired, observed) {

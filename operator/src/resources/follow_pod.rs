@@ -27,7 +27,7 @@ pub(crate) const MADE_FROM: &str = "etcd.etcd.io/made-from";
 /// Another one takes its place within seconds. The cluster autoscaler goes by this for pods without a controller.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
 /// Where it says how it is.
-const PORT: u16 = 8080;
+pub(crate) const PORT: u16 = 8080;
 /// What it asks for. It may use as much as a member.
 const LITTLE: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Desired, Invalid, checked};
 use crate::{
-    api::{EtcdCluster, EtcdClusterSpec, RetentionPolicy},
+    api::{EtcdCluster, EtcdClusterSpec, RetentionPolicy, SpecError},
     identity::DEFAULT_DOMAIN,
     observe::is_owned_by,
     resources::FOLLOWED_ANNOTATION,
@@ -91,8 +91,8 @@ pub(crate) fn followed<'a>(
 
 /// The earlier cluster with the recipients that are written now, if the mistake is elsewhere.
 fn with_recipients_of(written: &EtcdClusterSpec, earlier: &EtcdCluster) -> Option<EtcdCluster> {
-    let is_clear = !written.encryption_unclear
-        && !written.refused.iter().any(|why| why.starts_with("spec.backup"));
+    let is_clear =
+        !written.encryption_unclear && !written.refused.iter().any(SpecError::affects_backups);
     let encryption = written.backup.as_ref()?.encryption.clone().filter(|_| is_clear)?;
     let mut cluster = earlier.clone();
     cluster.spec.backup.as_mut()?.encryption = Some(encryption);
@@ -122,7 +122,7 @@ pub(crate) struct BackedUp<'a> {
 /// What backups of the cluster go by. While it is unclear which ones are to be kept, all are.
 pub(crate) fn for_backups<'a>(cluster: &'a EtcdCluster, set: Option<&StatefulSet>) -> BackedUp<'a> {
     let mut refused = cluster.spec.refused.iter();
-    let is_clear = !refused.any(|why| why.starts_with("spec.backup"));
+    let is_clear = !refused.any(SpecError::affects_backups);
     match followed(cluster, set) {
         Ok(followed) => BackedUp { cluster: followed.cluster, may_prune: is_clear },
         Err(_) => BackedUp { cluster: Cow::Borrowed(cluster), may_prune: false },

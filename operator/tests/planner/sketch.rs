@@ -53,7 +53,6 @@ use operator::{
     plan::Plan,
     resources::member_config,
     validate::Desired,
-    version::EtcdVersion,
 };
 
 /// Hash of the template that is wanted, and of an earlier one.

@@ -23,7 +23,7 @@ pub use self::failure::{FollowFailed, Lost};
 use self::{
     failure::{Broken, SILENCE},
     page::Told,
-    position::find,
+    position::{find, last_logged},
     record::Record,
     watch::Watch,
 };
@@ -70,6 +70,7 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         pruned,
         told,
     };
+    let mut has_listed = false;
     loop {
         let lost = match follower.listen().await {
             Ok(()) => return Ok(()),
@@ -78,6 +79,10 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         };
         follower.needs_fragments |= lost.is_too_large();
         follower.save().await?;
+        // The operator's recovery advice compares this revision with those of the surviving members.
+        if follower.record.is_none() && !std::mem::replace(&mut has_listed, true) {
+            follower.told.has_stored(last_logged(&follower.store, job).await.unwrap_or_default());
+        }
         // A majority is asked once in an interval.
         if follower.confirmed.elapsed() > PATIENCE + Duration::from_secs(job.interval) {
             return Err(match follower.record {
@@ -157,7 +162,7 @@ impl Follower<'_> {
     /// Stores what was heard, whatever comes next: with all members gone, it may be nowhere else.
     async fn save(&mut self) -> Result<(), FollowFailed> {
         match self.record.as_mut().filter(|it| !it.is_empty()) {
-            Some(record) => record.store().await,
+            Some(record) => record.store().await.map(|()| self.told.has_stored(record.last())),
             None => Ok(()),
         }
     }

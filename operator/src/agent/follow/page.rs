@@ -11,6 +11,8 @@ use std::{
 use http::StatusCode;
 use tokio::time::Instant;
 
+use crate::agent::SAVED_REVISION;
+
 /// Short intervals are missed for reasons that pass.
 const LEAST: Duration = Duration::from_secs(15);
 
@@ -47,6 +49,12 @@ impl Told {
         *saved = Saved { at: Instant::now(), is_any: true, revision, bytes, ..*saved };
     }
 
+    /// Notes a revision that is in the store, without counting as progress.
+    pub(super) fn has_stored(&self, revision: i64) {
+        let mut saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        saved.revision = saved.revision.max(revision);
+    }
+
     pub(super) fn answer(&self, path: &str) -> (StatusCode, String) {
         let saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unsaved = saved.at.elapsed();
@@ -62,7 +70,7 @@ impl Told {
                 let Saved { revision, bytes, .. } = *saved;
                 let metrics = [
                     ("etcd_backup_unsaved_seconds", "gauge", seconds),
-                    ("etcd_backup_saved_revision", "gauge", revision.unsigned_abs()),
+                    (SAVED_REVISION, "gauge", revision.unsigned_abs()),
                     ("etcd_backup_stored_bytes_total", "counter", bytes),
                 ];
                 let lines = metrics

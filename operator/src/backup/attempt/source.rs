@@ -5,13 +5,27 @@
 use super::Seen;
 use crate::{
     agent::NO_IMAGE,
-    api::{EtcdBackup, EtcdCluster, MemberRole, MemberStatus, Store},
+    api::{BackupWaitReason, EtcdBackup, EtcdCluster, MemberRole, MemberStatus, Store},
 };
 
 /// Name of the member to read, and the store; or what is missing.
-pub(super) fn find(seen: &Seen<'_>, number: u32) -> Result<(String, Store), String> {
+pub(super) fn find(
+    seen: &Seen<'_>,
+    number: u32,
+) -> Result<(String, Store), (BackupWaitReason, String)> {
+    let (cluster, store) =
+        cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
+    let member = member(seen.backup, cluster, number).ok_or_else(|| {
+        let name = &seen.backup.spec.cluster_ref.name;
+        let why = format!("no member of {name} is healthy: a backup is made once one is");
+        (BackupWaitReason::NoHealthyMember, why)
+    })?;
+    Ok((member.name.clone(), store.clone()))
+}
+
+fn cluster_and_store<'a>(seen: &Seen<'a>) -> Result<(&'a EtcdCluster, &'a Store), String> {
     if let Some(why) = seen.backup.spec.refused.first() {
-        return Err(why.clone());
+        return Err(why.message.clone());
     }
     let name = &seen.backup.spec.cluster_ref.name;
     let cluster = seen
@@ -26,9 +40,7 @@ pub(super) fn find(seen: &Seen<'_>, number: u32) -> Result<(String, Store), Stri
     if !seen.has_image {
         return Err(NO_IMAGE.to_owned());
     }
-    let member = member(seen.backup, cluster, number)
-        .ok_or_else(|| format!("no member of {name} is healthy: a backup is made once one is"))?;
-    Ok((member.name.clone(), store.clone()))
+    Ok((cluster, store))
 }
 
 fn store<'a>(backup: &'a EtcdBackup, cluster: &'a EtcdCluster) -> Result<&'a Store, String> {
@@ -37,7 +49,7 @@ fn store<'a>(backup: &'a EtcdBackup, cluster: &'a EtcdCluster) -> Result<&'a Sto
     }
     let name = &backup.spec.cluster_ref.name;
     let mut refused = cluster.spec.refused.iter();
-    if let Some(why) = refused.find(|why| why.starts_with("spec.backup")) {
+    if let Some(why) = refused.find(|it| it.affects_backups()).map(|it| &it.message) {
         // What was refused is left out, and what is left may be another place.
         return Err(format!("EtcdCluster {name} does not say where to store it: {why}"));
     }

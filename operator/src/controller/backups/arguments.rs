@@ -7,6 +7,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use crate::{
+    agent::LATEST_TARGET,
     api::{Compression, EtcdBackup, EtcdCluster},
     backup::{Attempt, SCHEDULED},
     moment::MARK,
@@ -72,6 +73,9 @@ pub(super) async fn way_back(
     let Some((_, goal)) = before.and_then(|it| it.split_once('/')) else {
         return Ok(Vec::new());
     };
+    if goal == LATEST_TARGET {
+        return Ok(vec!["--opens".to_owned(), goal.to_owned()]);
+    }
     if let Some(moment) = goal.strip_prefix(MARK) {
         return Ok(vec!["--leads-to".to_owned(), moment.to_owned()]);
     }

@@ -17,6 +17,9 @@ use crate::oracles::{
 /// The cluster counts as serving for this long after the ledger client sent a write that was acknowledged.
 const RECENT_WRITE: Duration = Duration::from_secs(3);
 
+/// The documented time in which a blocked restore may still start.
+const BLOCKED_RESTORE_GRACE: Duration = Duration::from_secs(10 * 60);
+
 #[derive(Default)]
 pub(in crate::runner) struct Oracles {
     /// `None` until the user creates a cluster.
@@ -33,6 +36,8 @@ pub(in crate::runner) struct Oracles {
     pub(super) has_lost_backup: bool,
     /// Whether the store had what the last restore asked for, so that the restore has to succeed.
     pub(super) is_restore_possible: bool,
+    /// When the restore that is blocked now starts to count as rejected.
+    restore_deadline: Option<Duration>,
     /// The newest minor release of etcd that a member has run. An older one cannot read its backups.
     pub(super) newest_release: Option<(u16, u16)>,
     /// The cluster has reached an end state that is correct, but in which the remaining expectations do not apply.
@@ -55,6 +60,24 @@ impl Oracles {
         self.last_write().is_some_and(|at| at + RECENT_WRITE > now)
     }
 
+    /// Whether the restore must not start any more. A blocked request may start once the user has fixed its problem, but
+    /// only for a short time, and never if its target was in the future.
+    fn rejects_restore(&mut self, look: &Observation, now: Timestamp) -> bool {
+        let reason = look.resource.as_ref().and_then(degraded_reason);
+        if reason != Some("RestorePending") {
+            self.restore_deadline = None;
+            return reason == Some("RestoreRejected");
+        }
+        let value = self.object["metadata"]["annotations"][RESTORE_ANNOTATION].as_str();
+        let target =
+            value.and_then(|it| it.split('/').nth(1)?.strip_prefix('@')).unwrap_or_default();
+        let is_future =
+            target.parse().is_ok_and(|to: i64| look.members().all(|it| it.revision < to))
+                || target.parse().is_ok_and(|to: Timestamp| to > now);
+        let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_GRACE };
+        look.at >= *self.restore_deadline.get_or_insert(look.at + grace)
+    }
+
     /// Checks an observation. `now` is its wall-clock time.
     pub(super) fn judge(
         &mut self,
@@ -71,12 +94,13 @@ impl Oracles {
         let is_running = |it: &Resource| {
             it.condition("Available") == Some(true) && !it.annotations.contains_key(PAUSED)
         };
+        let rejects_restore = self.rejects_restore(look, now);
         self.requests.observe(&Seen {
             at: look.at,
             lineage: lineage.as_ref(),
             is_undisturbed: !has_fault && resource.is_some_and(is_running),
             restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
-            rejects_restore: resource.and_then(degraded_reason) == Some("RestorePending"),
+            rejects_restore,
             last_write: self.last_write(),
         });
         if let Some(lineage) = lineage {

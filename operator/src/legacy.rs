@@ -1,0 +1,106 @@
+//! Reads the messages of builds that had no typed status fields.
+//!
+//! This is the only place where the operator matches its own text. The strings are those that earlier builds wrote, so they
+//! must not follow a rewording. Each function is a fallback for a status that lacks the typed field.
+
+use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
+
+/// The reason for an EtcdBackup's `status.message`.
+pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
+    use BackupWaitReason::*;
+    let fragments = [
+        ("nothing leads to", RestoreSourceUnusable),
+        ("the image of the members has no etcdutl", EtcdutlMissing),
+        ("failed: member ", MemberUnavailable),
+        ("from member ", MemberUnavailable),
+        ("what member ", MemberUnavailable),
+        ("reach member ", MemberUnavailable),
+        ("failed to store ", UploadFailed),
+        ("no member of ", NoHealthyMember),
+    ];
+    match fragments.into_iter().find(|(fragment, _)| message.contains(fragment)) {
+        Some((_, reason)) => reason,
+        None if message.starts_with("attempt ") => AttemptFailed,
+        None => NotStarted,
+    }
+}
+
+/// Whether an error about a restore's source only says that the API server did not answer.
+pub(crate) fn is_transient(message: &str) -> bool {
+    message.starts_with("failed to")
+}
+
+/// Whether the conditions say that a restore is being reverted.
+pub(crate) fn is_reverting(status: &EtcdClusterStatus) -> bool {
+    let text = "taken back: the cluster starts as it was once the first member has stopped";
+    status.conditions.iter().any(|it| it.type_ == PROGRESSING && it.message.contains(text))
+}
+
+/// Why the last attempt of a restore failed, according to the conditions.
+pub(crate) fn restore_failure(status: &EtcdClusterStatus) -> Option<String> {
+    let degraded =
+        status.conditions.iter().find(|it| it.type_ == DEGRADED && it.status == "True")?;
+    let failure =
+        degraded.message.strip_prefix("the backup is not restored yet (")?.strip_suffix(')')?;
+    failure.split("; to have the cluster start as it was").next().map(str::to_owned)
+}
+
+/// Whether the conditions tell the user how to approve a quorum recovery.
+pub(crate) fn offers_recovery(status: &EtcdClusterStatus) -> bool {
+    status.conditions.iter().any(|it| it.message.contains("etcd.etcd.io/recover-quorum"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn with_condition(kind: &str, message: &str) -> EtcdClusterStatus {
+        let condition = json!({
+            "type": kind, "status": "True", "reason": "Restoring", "message": message,
+            "lastTransitionTime": "2026-12-20T06:00:00Z",
+        });
+        serde_json::from_value(json!({"conditions": [condition]})).expect("a status")
+    }
+
+    #[test]
+    fn backup_messages_of_earlier_builds_have_a_reason() {
+        use BackupWaitReason::*;
+        for (message, reason) in [
+            ("attempt 1 failed: failed to read a snapshot from member demo-0", MemberUnavailable),
+            (
+                "attempt 2 failed: member demo-1 cannot confirm a read with the others",
+                MemberUnavailable,
+            ),
+            ("attempt 1 failed: failed to store a.db.age: no room", UploadFailed),
+            ("attempt 1 failed: without its key, nothing leads to b", RestoreSourceUnusable),
+            (
+                "attempt 1 failed: the image of the members has no etcdutl, without which",
+                EtcdutlMissing,
+            ),
+            ("no member of demo is healthy: a backup is made once one is", NoHealthyMember),
+            ("attempt 3 failed: Evicted: full", AttemptFailed),
+            ("ErrImagePull", NotStarted),
+        ] {
+            assert_eq!(backup_wait_reason(message), reason, "{message}");
+        }
+    }
+
+    #[test]
+    fn conditions_of_earlier_builds_are_understood() {
+        let failed = "the backup is not restored yet (no bucket; to have the cluster start as it was, remove the \
+                      annotation etcd.etcd.io/restore)";
+        let reverting = "the backup is being restored (taken back: the cluster starts as it was once the first member \
+                         has stopped)";
+        let advice = "recover from demo-1: `kubectl annotate etcdcluster demo etcd.etcd.io/recover-quorum=c/1`";
+        let read =
+            |status| (restore_failure(&status), is_reverting(&status), offers_recovery(&status));
+        assert_eq!(
+            read(with_condition(DEGRADED, failed)),
+            (Some("no bucket".into()), false, false)
+        );
+        assert_eq!(read(with_condition(PROGRESSING, reverting)), (None, true, false));
+        assert_eq!(read(with_condition(DEGRADED, advice)), (None, false, true));
+    }
+}

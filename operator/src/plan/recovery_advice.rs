@@ -1,0 +1,148 @@
+//! The advice for a cluster that has lost quorum: recover from a surviving member, or restore from the backup store.
+//!
+//! The first command in the advice is the one that reaches the highest revision.
+
+use super::{Approval, Loss, Survivor};
+use crate::{
+    agent::LATEST_TARGET,
+    identity::{Identity, RECOVERY_ANNOTATION, RESTORE_ANNOTATION},
+    observe::Observed,
+    restorable::{Copies, Restorable, Source},
+    validate::Desired,
+};
+
+/// A message, and the annotations that its commands set.
+#[derive(Default)]
+pub(super) struct Advice {
+    pub(super) message: String,
+    pub(super) approvals: Vec<Approval>,
+}
+
+/// `approval` is the value that would approve a quorum recovery now, if one may start.
+pub(super) fn advice(
+    desired: &Desired,
+    observed: &Observed,
+    loss: &Loss,
+    approval: Option<String>,
+) -> Advice {
+    match (loss.survivors.first().zip(approval), loss.silent.first()) {
+        (Some((survivor, approval)), _) => with_survivor(desired, observed, survivor, approval),
+        (None, Some((member, _))) => Advice {
+            message: format!(
+                "no member with data answers yet; {member} still has its volume: bring back its node"
+            ),
+            approvals: Vec::new(),
+        },
+        (None, None) => without_survivor(desired, observed),
+    }
+}
+
+fn without_survivor(desired: &Desired, observed: &Observed) -> Advice {
+    let restore = restore(observed);
+    let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
+    let any =
+        Approval { annotation: RESTORE_ANNOTATION, value: format!("{cluster}/BACKUP/anyway") };
+    let revision = Restorable::of(in_store(observed)).in_store().filter(|_| knows_log(observed));
+    let what = match (&restore, revision) {
+        (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
+        (Some(_), None) => "restore the latest state in the backup store".to_owned(),
+        (None, _) => "go back to an EtcdBackup".to_owned(),
+    };
+    let message = format!(
+        "no member with data answers: bring back a node or a volume of one, or {what}, which keeps the volumes: {}",
+        restore.as_ref().unwrap_or(&any).command(&desired.identity)
+    );
+    Advice { message, approvals: restore.into_iter().collect() }
+}
+
+fn with_survivor(
+    desired: &Desired,
+    observed: &Observed,
+    survivor: &Survivor,
+    approval: String,
+) -> Advice {
+    let (identity, member) = (&desired.identity, &survivor.member);
+    let recovery = Approval { annotation: RECOVERY_ANNOTATION, value: approval };
+    let recover = format!("{}{}", recovery.command(identity), fence_others(identity, observed));
+    let revision = observed.revisions.get(&survivor.ordinal).and_then(|it| i64::try_from(*it).ok());
+    let restorable =
+        Restorable::of(Copies { volumes: revision.into_iter().collect(), ..in_store(observed) });
+    let start = format!("{}if they cannot be brought back", warnings(desired, observed));
+    if let (Some(revision), Some((stored, Source::Store)), Some(restore)) =
+        (revision, restorable.highest(), restore(observed))
+    {
+        let message = format!(
+            "{start}, restore revision {stored} from the backup store: {}. {member} has only revision {revision}; to \
+             recover from {member} alone and lose the writes after that: {recover}",
+            restore.command(identity)
+        );
+        return Advice { message, approvals: vec![restore, recovery] };
+    }
+    let compared = match (revision, restorable.in_store()) {
+        _ if !knows_log(observed) => {
+            " (the continuous backup may have more: its pod does not answer)".to_owned()
+        }
+        (Some(revision), Some(stored)) => {
+            format!(" (it has revision {revision}, the backup store {stored})")
+        }
+        (None, Some(stored)) => {
+            format!(" (its revision is unknown; the backup store has {stored})")
+        }
+        (_, None) => String::new(),
+    };
+    let message = format!(
+        "{start}, recover from {member} alone{compared}, losing writes that only the others had: {recover}"
+    );
+    Advice { message, approvals: vec![recovery] }
+}
+
+/// What the store has of the current history, as far as the operator knows without reading it.
+fn in_store(observed: &Observed) -> Copies {
+    let (status, latest) =
+        (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
+    // A backup from before the last recovery may have a higher revision, but lacks every write since.
+    let is_current =
+        |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
+    let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
+    // The agent starts a log only at a full backup, so its last revision can be restored like a snapshot.
+    Copies {
+        snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
+        ..Copies::default()
+    }
+}
+
+/// Whether the end of the continuous backup is known, or there is none.
+fn knows_log(observed: &Observed) -> bool {
+    observed.logged_revision.is_some()
+        || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
+}
+
+/// The request that restores the latest state, if the cluster has a backup.
+fn restore(observed: &Observed) -> Option<Approval> {
+    let backups = observed.backups.as_ref()?;
+    let name = backups.latest.as_ref()?.name.as_deref()?;
+    // Only scheduled backups are certain to be in the cluster's own store.
+    let target = if backups.options.schedule.is_some() { LATEST_TARGET } else { name };
+    let value = format!("{}/{target}/anyway", observed.status.cluster_id.as_ref()?);
+    Some(Approval { annotation: RESTORE_ANNOTATION, value })
+}
+
+fn warnings(desired: &Desired, observed: &Observed) -> String {
+    let mismatch = desired.recovery_token.as_ref();
+    let mismatch = mismatch
+        .map(|given| format!("the annotation value {given:?} does not match this quorum loss; "));
+    let stop = observed.second_cluster.map(|_| {
+        let first = desired.identity.member(0);
+        format!("stop the clients, since {first} takes writes that will be lost; ")
+    });
+    mismatch.into_iter().chain(stop).collect()
+}
+
+/// External members could form a majority of their own beside the recovered cluster.
+fn fence_others(identity: &Identity, observed: &Observed) -> String {
+    let names: Vec<&str> = observed.recorded_others(identity).map(|it| it.name.as_str()).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!("; before that, see to it that {} never start again", names.join(", "))
+}

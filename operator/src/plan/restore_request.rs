@@ -1,0 +1,78 @@
+//! The life cycle of an in-place restore request: it starts, is rejected, or expires.
+//!
+//! A restore rolls back every write since its target. A request that did not start when the user expected it must therefore
+//! never start later. `status.restore` keeps a rejection until the annotation is removed or changed.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::{
+    api::{RestorePhase, RestoreStatus},
+    identity::RESTORE_ANNOTATION,
+    moment::Moment,
+    observe::{Observed, has_begun},
+    validate::Desired,
+};
+
+/// The time that the user has to fix what blocks a request, such as a volume that is too small.
+const BLOCKED_LIMIT: SignedDuration = SignedDuration::from_mins(10);
+
+/// The time for the backup that comes first, which is retried for an hour, and for a pause.
+const PENDING_LIMIT: SignedDuration = SignedDuration::from_hours(2);
+
+/// What the status says about the current request.
+pub(crate) fn recorded(observed: &Observed) -> Option<&RestoreStatus> {
+    let request = observed.restore_request.as_ref()?;
+    observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(&request.value))
+}
+
+/// Why the current request will never run, if it is rejected.
+pub(crate) fn rejection(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+    let recorded = recorded(observed);
+    if let Some(rejected) = recorded.filter(|it| it.phase == RestorePhase::Rejected) {
+        return Some(rejected.message.clone().unwrap_or_default());
+    }
+    let value = &observed.restore_request.as_ref()?.value;
+    // A cluster that takes no writes loses nothing while the request waits, and the request may be its only way back.
+    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    if !runs || !observed.membership.is_confirmed() || has_begun(&desired.identity, observed) {
+        return None;
+    }
+    let why = future_target(observed, now).or_else(|| expiry(recorded?, now))?;
+    Some(format!(
+        "the restore {value} is rejected and will not run: {why}. Remove the annotation {RESTORE_ANNOTATION}; to try \
+         again, set it anew once this message is gone"
+    ))
+}
+
+fn future_target(observed: &Observed, now: Timestamp) -> Option<String> {
+    match observed.restore.as_ref()?.source.as_ref().ok()?.to? {
+        Moment::Time(time) => {
+            (time > now).then(|| format!("{time} was in the future; check its time zone"))
+        }
+        Moment::Revision(revision) => {
+            // A follower may lag behind the revision that the user has read from the leader.
+            let leader = observed.leader()?;
+            let mut databases = observed.databases.iter();
+            let (_, database) = databases.find(|(ordinal, _)| {
+                observed.answer_of(**ordinal).is_some_and(|it| it.member_id == leader)
+            })?;
+            // After a quorum recovery, the store may have revisions that the cluster has not reached again.
+            let is_future = revision > database.revision && observed.status.recoveries == 0;
+            is_future
+                .then(|| format!("the cluster had only reached revision {}", database.revision))
+        }
+    }
+}
+
+fn expiry(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
+    let exceeds = |since: &Option<Time>, limit| {
+        since.as_ref().is_some_and(|it| now.duration_since(it.0) > limit)
+    };
+    if exceeds(&recorded.blocked_since, BLOCKED_LIMIT) {
+        let why = recorded.message.as_deref().unwrap_or_default();
+        return Some(format!("it was blocked for {} minutes ({why})", BLOCKED_LIMIT.as_mins()));
+    }
+    exceeds(&recorded.requested_at, PENDING_LIMIT)
+        .then(|| format!("it did not start within {} hours", PENDING_LIMIT.as_hours()))
+}

@@ -1,0 +1,104 @@
+//! Computes `status.restore`.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::whole_seconds;
+use crate::{
+    agent::Success,
+    api::{RestorePhase, RestoreStatus},
+    observe::{AgentState, Observed},
+    plan::{Plan, Waiting, is_reverting, restore_request},
+    validate::Desired,
+};
+
+/// `cluster_id` is the one that the new status has.
+pub(super) fn status(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    cluster_id: Option<&String>,
+    now: Timestamp,
+) -> Option<RestoreStatus> {
+    let (previous, time) = (observed.status.restore.clone(), Some(Time(whole_seconds(now))));
+    if let Some(restore) = previous.clone().filter(|it| has_completed(it, cluster_id)) {
+        let message = restore.message.filter(|_| restore.revision.is_some());
+        return Some(RestoreStatus { phase: RestorePhase::Completed, message, ..restore });
+    }
+    let request = observed.restore_request.as_ref().map(|it| it.value.clone());
+    let new = RestoreStatus { request, requested_at: time.clone(), ..RestoreStatus::default() };
+    if let Some(why) = restore_request::rejection(desired, observed, now) {
+        let restore = restore_request::recorded(observed).cloned().unwrap_or(new);
+        return Some(RestoreStatus {
+            phase: RestorePhase::Rejected,
+            message: Some(why),
+            ..restore
+        });
+    }
+    // A restore that has started outlives its annotation.
+    let has_started =
+        |it: &RestoreStatus| matches!(it.phase, RestorePhase::Restoring | RestorePhase::Reverting);
+    let started = previous.clone().filter(|it| has_started(it) && new.request.is_none());
+    let current = restore_request::recorded(observed).cloned().or(started.clone()).unwrap_or(new);
+    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    match &plan.waiting {
+        Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {
+            Some(in_progress(desired, observed, plan, current))
+        }
+        Some(Waiting::RestorePending { why, fault: true }) => {
+            let blocked_since = current.blocked_since.clone().or(time);
+            Some(RestoreStatus { blocked_since, message: Some(why.clone()), ..pending(current) })
+        }
+        _ if observed.restore_request.is_some() => Some(pending(current)),
+        // The first member of a new cluster is starting with the restored data.
+        _ if cluster_id.is_none() => started,
+        _ => previous.filter(|it| it.phase == RestorePhase::Completed),
+    }
+}
+
+/// A restore gives the cluster a new ID, or its first one.
+fn has_completed(restore: &RestoreStatus, cluster_id: Option<&String>) -> bool {
+    let replaced = restore.request.as_ref().and_then(|it| it.split('/').next()).map(str::trim);
+    restore.phase == RestorePhase::Restoring
+        && cluster_id.is_some_and(|id| Some(id.as_str()) != replaced)
+}
+
+fn pending(restore: RestoreStatus) -> RestoreStatus {
+    RestoreStatus {
+        request: restore.request,
+        requested_at: restore.requested_at,
+        ..RestoreStatus::default()
+    }
+}
+
+fn in_progress(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    restore: RestoreStatus,
+) -> RestoreStatus {
+    let phase = if is_reverting(desired, observed) {
+        RestorePhase::Reverting
+    } else {
+        RestorePhase::Restoring
+    };
+    let restore = RestoreStatus { phase, blocked_since: None, ..restore };
+    let pod = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
+    let reached = pod.and_then(|pod| match &pod.state {
+        AgentState::Succeeded { message } => serde_json::from_str::<Success>(message).ok()?.reached,
+        _ => None,
+    });
+    match reached {
+        Some(reached) => RestoreStatus {
+            revision: Some(reached.revision),
+            time: reached.time.map(|it| Time(whole_seconds(it))),
+            message: (!reached.skipped.is_empty()).then(|| {
+                let names = reached.skipped.join(", ");
+                format!("an older backup and the log were used, because the store has no snapshot of {names}")
+            }),
+            ..restore
+        },
+        None if restore.revision.is_some() && pod.is_none() => restore,
+        None => RestoreStatus { message: plan.restore_failure.clone(), revision: None, time: None, ..restore },
+    }
+}

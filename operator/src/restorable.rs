@@ -1,0 +1,141 @@
+//! Which revisions of a cluster can be restored, from its backups, its continuous backup and its surviving volumes.
+//!
+//! Restores, recovery advice and retention all use this one view. Revisions are comparable only within one history: a quorum
+//! recovery may give the same revision to another write.
+
+use std::ops::RangeInclusive;
+
+/// The copies of the data of one history, by revision.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Copies {
+    /// Full backups whose snapshot is in the store.
+    pub(crate) snapshots: Vec<i64>,
+    /// Full backups of which the store has only the manifest.
+    pub(crate) missing_snapshots: Vec<i64>,
+    /// The first and last revision of each log file. A file without writes has `last = first - 1`.
+    pub(crate) log: Vec<(i64, i64)>,
+    /// Volumes of members that still have their data.
+    pub(crate) volumes: Vec<i64>,
+}
+
+/// Where the highest reachable revision is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Store,
+    Volume,
+}
+
+/// Revisions that the store knows of, but cannot restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Gap {
+    /// The highest revision that it can restore; `None` if it has no snapshot.
+    pub(crate) restorable: Option<i64>,
+    /// The highest revision in any manifest or log file.
+    pub(crate) known: i64,
+}
+
+/// What can be restored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Restorable {
+    /// In ascending order. Each starts at a snapshot and ends where the log after it ends or has a gap.
+    pub(crate) ranges: Vec<RangeInclusive<i64>>,
+    known: Option<i64>,
+    on_volume: Option<i64>,
+}
+
+impl Restorable {
+    pub(crate) fn of(mut copies: Copies) -> Self {
+        copies.snapshots.sort_unstable();
+        copies.log.sort_unstable();
+        let mut log = copies.log.iter().peekable();
+        let mut ranges: Vec<RangeInclusive<i64>> = Vec::new();
+        for &snapshot in &copies.snapshots {
+            if ranges.last().is_some_and(|range| range.contains(&snapshot)) {
+                continue;
+            }
+            let mut end = snapshot;
+            while let Some((_, last)) = log.next_if(|(first, _)| *first <= end.saturating_add(1)) {
+                end = end.max(*last);
+            }
+            ranges.push(snapshot..=end);
+        }
+        let logged = copies.log.iter().map(|(_, last)| last);
+        let known = logged.chain(&copies.snapshots).chain(&copies.missing_snapshots).max().copied();
+        Self { ranges, known, on_volume: copies.volumes.into_iter().max() }
+    }
+
+    /// The highest revision that the store can restore.
+    pub(crate) fn in_store(&self) -> Option<i64> {
+        self.ranges.last().map(|range| *range.end())
+    }
+
+    /// The highest reachable revision. A volume wins a tie, because recovering from it is faster and keeps the cluster ID.
+    pub(crate) fn highest(&self) -> Option<(i64, Source)> {
+        match self.in_store() > self.on_volume {
+            true => Some((self.in_store()?, Source::Store)),
+            false => Some((self.on_volume?, Source::Volume)),
+        }
+    }
+
+    /// The gap that keeps the store from restoring the last revision it knows of.
+    pub(crate) fn final_gap(&self) -> Option<Gap> {
+        let restorable = self.in_store();
+        self.known.filter(|known| Some(*known) > restorable).map(|known| Gap { restorable, known })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, prelude::*};
+
+    use super::*;
+
+    fn store(snapshots: &[i64], missing: &[i64], log: &[(i64, i64)]) -> Restorable {
+        let (snapshots, missing_snapshots, log) = (snapshots.into(), missing.into(), log.into());
+        Restorable::of(Copies { snapshots, missing_snapshots, log, volumes: Vec::new() })
+    }
+
+    #[test]
+    fn a_missing_object_is_a_gap_only_if_nothing_else_has_its_revisions() {
+        let gap = |restorable, known| Some(Gap { restorable, known });
+        assert_eq!(store(&[1], &[], &[(2, 5), (9, 12)]).final_gap(), gap(Some(5), 12));
+        assert_eq!(store(&[1], &[], &[(2, 5), (9, 8)]).final_gap(), gap(Some(5), 8));
+        assert_eq!(store(&[1], &[7], &[(2, 5)]).final_gap(), gap(Some(5), 7));
+        assert_eq!(store(&[], &[7], &[(8, 9)]).final_gap(), gap(None, 9));
+        assert_eq!(store(&[1, 8], &[], &[(2, 5), (9, 12)]).final_gap(), None);
+        assert_eq!(store(&[1], &[7], &[(2, 12)]).final_gap(), None);
+    }
+
+    #[test]
+    fn the_store_is_preferred_only_when_it_is_ahead_of_every_volume() {
+        let highest = |volumes: &[i64]| {
+            let copies = Copies {
+                snapshots: vec![4],
+                log: vec![(5, 7)],
+                volumes: volumes.into(),
+                ..Copies::default()
+            };
+            Restorable::of(copies).highest()
+        };
+        assert_eq!(highest(&[]), Some((7, Source::Store)));
+        assert_eq!(highest(&[2, 6]), Some((7, Source::Store)));
+        assert_eq!(highest(&[2, 7]), Some((7, Source::Volume)));
+        assert_eq!(Restorable::of(Copies::default()).highest(), None);
+    }
+
+    proptest! {
+        #[test]
+        fn a_revision_is_in_a_range_if_the_log_leads_there_from_a_snapshot(
+            snapshots in vec(0..40_i64, 0..4),
+            files in vec((1..40_i64, 0..8_i64), 0..8),
+        ) {
+            let log: Vec<_> = files.iter().map(|(first, count)| (*first, first + count - 1)).collect();
+            let ranges = store(&snapshots, &[], &log).ranges;
+            let is_logged = |revision| log.iter().any(|(first, last)| (*first..=*last).contains(&revision));
+            for revision in 0..50 {
+                let expected = snapshots.iter().any(|it| *it <= revision && (it + 1..=revision).all(is_logged));
+                prop_assert_eq!(ranges.iter().any(|it| it.contains(&revision)), expected, "{}", revision);
+            }
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The advice after a quorum loss recommends the copy with the highest revision.
+
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use operator::{
+    api::Continuous, execute::Outcome, observe::Observed, plan::plan, report, validate::Desired,
+};
+
+use super::{backups::with_backups, sketch::NOW};
+
+const RESTORE: &str = "etcd.etcd.io/restore=c/@latest/anyway";
+const RECOVER: &str = "etcd.etcd.io/recover-quorum=c/1";
+
+/// demo-1 and demo-2 have lost their volumes. The last full backup is an hour old and has revision 7.
+fn lost(first_member: &str) -> (Desired, Observed) {
+    let sketch = format!(
+        "want 3 on 3.5.21 bootstrapped\n replicas 3\n {first_member}\n demo-1 voter down\n claim 1 other\n \
+         demo-2 voter down\n claim 2 other\n membership unknown"
+    );
+    let (desired, mut observed) = with_backups(&sketch, 3, 4);
+    let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("a backup");
+    (latest.revision, latest.time) = (Some(7), Some(NOW - SignedDuration::from_hours(1)));
+    (desired, observed)
+}
+
+fn with_survivor(revision: u64) -> (Desired, Observed) {
+    let (desired, mut observed) = lost("demo-0 voter alone term 3 index 42");
+    observed.revisions.insert(0, revision);
+    (desired, observed)
+}
+
+fn enable_log(observed: &mut Observed, revision: Option<i64>) {
+    let continuous: Continuous = serde_json::from_str("{}").expect("the defaults");
+    observed.backups.as_mut().expect("backups").options.continuous = Some(continuous);
+    observed.logged_revision = revision;
+}
+
+/// The message and the pending approvals, after checking that the message has their commands in the same order.
+fn advice(desired: &Desired, observed: &Observed) -> (String, Vec<String>) {
+    let plan = plan(desired, observed, NOW);
+    let approvals =
+        report::status(desired, observed, &plan, &Outcome::Nothing, NOW).pending_approvals;
+    let approvals: Vec<String> = approvals
+        .into_iter()
+        .map(|it| format!("{}={}", it.annotation, it.value.expect("a value")))
+        .collect();
+    let message = plan.waiting.expect("advice").to_string();
+    let commands = message.split('`').skip(1).step_by(2).filter_map(|it| it.rsplit(' ').next());
+    assert_eq!(commands.collect::<Vec<_>>(), approvals, "{message}");
+    (message, approvals)
+}
+
+#[test]
+fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
+    let (desired, observed) = with_survivor(2);
+    let (message, approvals) = advice(&desired, &observed);
+    assert_eq!(approvals, [RESTORE, RECOVER]);
+    assert!(
+        message.contains("restore revision 7") && message.contains("only revision 2"),
+        "{message}"
+    );
+
+    let (desired, mut observed) = with_survivor(9);
+    let (message, approvals) = advice(&desired, &observed);
+    assert_eq!(approvals, [RECOVER]);
+    assert!(message.contains("it has revision 9, the backup store 7"), "{message}");
+
+    enable_log(&mut observed, Some(10));
+    assert_eq!(advice(&desired, &observed).1, [RESTORE, RECOVER]);
+}
+
+#[test]
+fn the_advice_says_when_the_end_of_the_log_is_unknown() {
+    let (desired, mut observed) = with_survivor(9);
+    enable_log(&mut observed, None);
+    assert!(advice(&desired, &observed).0.contains("the continuous backup may have more"));
+}
+
+#[test]
+fn a_backup_from_before_the_last_recovery_is_not_ahead() {
+    let first = |recovered_minutes_ago| {
+        let (desired, mut observed) = with_survivor(2);
+        observed.status.recoveries = 1;
+        observed.status.recovered_at =
+            Some(Time(NOW - SignedDuration::from_mins(recovered_minutes_ago)));
+        advice(&desired, &observed).1.remove(0)
+    };
+    assert_eq!(first(30), "etcd.etcd.io/recover-quorum=c/2");
+    assert_eq!(first(90), RESTORE);
+}
+
+#[test]
+fn after_a_total_loss_the_advice_includes_the_continuous_backup() {
+    let (desired, mut observed) = lost("demo-0 voter down\n claim 0 other");
+    enable_log(&mut observed, Some(12));
+    let (message, approvals) = advice(&desired, &observed);
+    assert_eq!(approvals, [RESTORE]);
+    assert!(message.contains("restore revision 12"), "{message}");
+}

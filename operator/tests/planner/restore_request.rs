@@ -1,0 +1,203 @@
+//! The life cycle of an in-place restore request.
+
+use jiff::{SignedDuration, Timestamp};
+use operator::{
+    api::{BackupWaitReason, RestorePhase},
+    desired::RestoreSource,
+    etcd::Database,
+    execute::Outcome,
+    moment::Moment,
+    observe::{AgentPod, AgentState, First, Membership, Observed, RestoreRequest, RestoreView},
+    plan::{Plan, plan},
+    report,
+    validate::Desired,
+};
+
+use super::{
+    backups::with_backups,
+    sketch::{NOW, read},
+};
+
+const THREE: &str = "want 3 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 voter";
+
+struct Cluster {
+    desired: Desired,
+    observed: Observed,
+}
+
+impl Cluster {
+    /// A cluster at revision 100 whose user has requested a restore.
+    fn new(sketch: &str, to: Option<Moment>, first: First) -> Self {
+        let (desired, mut observed) = read(sketch);
+        observed.databases.insert(0, Database { revision: 100, ..Database::default() });
+        let source = RestoreSource {
+            backup: "b".into(),
+            replaces: Some("c".into()),
+            to,
+            ..RestoreSource::default()
+        };
+        observed.restore = Some(RestoreView { source: Ok(source), pod: None, first });
+        observed.restore_request =
+            Some(RestoreRequest { value: "c/b".into(), ..RestoreRequest::default() });
+        let mut cluster = Self { desired, observed };
+        cluster.observed.status.phase = operator::api::Phase::Running;
+        cluster
+    }
+
+    fn view(&mut self) -> &mut RestoreView {
+        self.observed.restore.as_mut().expect("a view")
+    }
+
+    /// Plans and writes the status, so many minutes after the request.
+    fn reconcile(&mut self, minutes: i64) -> Plan {
+        let now = NOW + SignedDuration::from_mins(minutes);
+        let plan = plan(&self.desired, &self.observed, now);
+        self.observed.status =
+            report::status(&self.desired, &self.observed, &plan, &Outcome::Nothing, now);
+        plan
+    }
+
+    fn phase(&self) -> Option<RestorePhase> {
+        self.observed.status.restore.as_ref().map(|it| it.phase)
+    }
+
+    fn condition(&self, kind: &str) -> (&str, &str) {
+        let found = self.observed.status.conditions.iter().find(|it| it.type_ == kind);
+        found.map(|it| (it.status.as_str(), it.reason.as_str())).expect("the condition")
+    }
+}
+
+#[test]
+fn a_target_in_the_future_is_rejected_for_good() {
+    for to in [Moment::Revision(101), Moment::Time(NOW + SignedDuration::from_hours(1))] {
+        let mut cluster = Cluster::new(THREE, Some(to), First::Done);
+        assert_eq!(cluster.reconcile(0).replicas, Some(3));
+        assert_eq!(cluster.condition("Degraded"), ("True", "RestoreRejected"));
+        cluster.observed.databases.insert(0, Database { revision: 500, ..Database::default() });
+        assert_eq!(cluster.reconcile(90).replicas, Some(3), "{to} has passed by now");
+        assert_eq!(cluster.phase(), Some(RestorePhase::Rejected));
+    }
+    let mut cluster = Cluster::new(THREE, Some(Moment::Revision(100)), First::Done);
+    assert_eq!(cluster.reconcile(0).replicas, Some(0));
+}
+
+#[test]
+fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
+    let replicas = |fixed_after| {
+        let mut cluster = Cluster::new(THREE, None, First::Done);
+        let source =
+            std::mem::replace(&mut cluster.view().source, Err("there is no EtcdBackup b".into()));
+        cluster.reconcile(0);
+        assert_eq!(cluster.condition("Degraded"), ("True", "RestorePending"));
+        cluster.view().source = source;
+        cluster.reconcile(fixed_after).replicas
+    };
+    assert_eq!((replicas(9), replicas(11)), (Some(0), Some(3)));
+}
+
+#[test]
+fn a_request_expires_during_a_long_pause() {
+    let mut cluster = Cluster::new(THREE, None, First::Done);
+    cluster.desired.paused = true;
+    cluster.reconcile(0);
+    assert_eq!(cluster.phase(), Some(RestorePhase::Pending));
+    cluster.desired.paused = false;
+    assert_eq!(cluster.reconcile(121).replicas, Some(3));
+    assert_eq!(cluster.phase(), Some(RestorePhase::Rejected));
+}
+
+#[test]
+fn a_request_does_not_expire_while_the_cluster_takes_no_writes() {
+    let mut cluster = Cluster::new(&format!("{THREE}\n membership unknown"), None, First::Done);
+    let source = std::mem::replace(&mut cluster.view().source, Err("no key is named".into()));
+    cluster.reconcile(0);
+    cluster.view().source = source;
+    assert_eq!(cluster.reconcile(600).replicas, Some(0));
+}
+
+#[test]
+fn removing_a_rejected_request_allows_it_again() {
+    let mut cluster = Cluster::new(THREE, Some(Moment::Revision(101)), First::Done);
+    cluster.reconcile(0);
+    let (view, request) =
+        (cluster.observed.restore.take(), cluster.observed.restore_request.take());
+    cluster.reconcile(1);
+    assert_eq!((cluster.phase(), cluster.condition("Ready").0), (None, "True"));
+    (cluster.observed.restore, cluster.observed.restore_request) = (view, request);
+    cluster.observed.databases.insert(0, Database { revision: 500, ..Database::default() });
+    assert_eq!(cluster.reconcile(2).replicas, Some(0));
+}
+
+#[test]
+fn a_pending_request_makes_the_cluster_not_ready_and_pins_its_source() {
+    let mut cluster = Cluster::new(THREE, None, First::Make("before".into()));
+    cluster.observed.backups = with_backups(THREE, 8, 9).1.backups;
+    let tasks = cluster.reconcile(0).tasks;
+    assert_eq!(cluster.condition("Ready"), ("False", "RestorePending"));
+    let tasks: Vec<String> = tasks.iter().map(ToString::to_string).collect();
+    assert_eq!(tasks, ["create EtcdBackup before: b is restored in place of the cluster after it"]);
+}
+
+#[test]
+fn the_advice_for_a_failing_backup_follows_its_reason_and_not_its_text() {
+    let waiting = |reason| {
+        let first = First::Awaited {
+            name: "before".into(),
+            message: Some("any text".into()),
+            failed: false,
+        };
+        let mut cluster = Cluster::new(THREE, None, first);
+        cluster.observed.restore_request.as_mut().expect("a request").backup_reason = Some(reason);
+        let waiting = cluster.reconcile(0).waiting.expect("a reason");
+        (waiting.is_fault(), waiting.to_string().contains("/anyway"))
+    };
+    assert_eq!(waiting(BackupWaitReason::MemberUnavailable), (false, true));
+    assert_eq!(waiting(BackupWaitReason::UploadFailed), (false, false));
+    assert_eq!(waiting(BackupWaitReason::RestoreSourceUnusable), (true, false));
+}
+
+#[test]
+fn stopped_members_stay_stopped_only_while_the_source_is_unknown() {
+    let replicas = |is_source_unknown| {
+        let mut cluster =
+            Cluster::new(&format!("{THREE}\n membership unknown\n replicas 0"), None, First::Done);
+        cluster.view().source = Err("any text".into());
+        cluster.observed.restore_request.as_mut().expect("a request").is_source_unknown =
+            is_source_unknown;
+        cluster.reconcile(0).replicas
+    };
+    assert_eq!((replicas(true), replicas(false)), (None, Some(3)));
+}
+
+#[test]
+fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
+    let message = r#"{"backup": {"format": 1, "name": "b", "cluster": "n/demo/u", "time": "2026-12-20T06:00:00Z",
+        "revision": 42, "compactRevision": -1, "hash": 7, "size": 1, "sha256": "", "etcdVersion": "3.5.21", "path": ""},
+        "reached": {"revision": 77, "time": "2026-12-20T07:30:00Z", "skipped": ["newer"]}}"#;
+    let mut cluster =
+        Cluster::new("want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0", None, First::Done);
+    cluster.view().pod = Some(AgentPod {
+        name: "demo-restore".into(),
+        uid: "r".into(),
+        revision: "1".into(),
+        created: Some(NOW),
+        terminating: false,
+        gone_by: None,
+        node: None,
+        state: AgentState::Succeeded { message: message.into() },
+    });
+    cluster.reconcile(0);
+    cluster.view().pod = None;
+    let claim = cluster.observed.claims.get_mut(&0).expect("a claim");
+    (claim.restored, claim.replaces) = (Some("b".into()), Some("c".into()));
+    cluster.observed.config = cluster.reconcile(1).config;
+    assert_eq!(cluster.phase(), Some(RestorePhase::Restoring));
+    let (cluster_id, _) = cluster.desired.identity.restored_ids("b", Some(&"c".to_owned()));
+    cluster.observed.membership = Membership::Known { cluster_id, members: Vec::new() };
+    cluster.reconcile(2);
+    let restore = cluster.observed.status.restore.expect("a restore");
+    let time: Timestamp = "2026-12-20T07:30:00Z".parse().expect("a time");
+    assert_eq!((restore.phase, restore.revision), (RestorePhase::Completed, Some(77)));
+    assert_eq!(restore.time.map(|it| it.0), Some(time));
+    assert!(restore.message.is_some_and(|it| it.contains("no snapshot of newer")));
+}
