@@ -37,6 +37,11 @@ impl Schedule {
         Timestamp::from_second(found.timestamp()).ok()
     }
 
+    /// Whether the schedule names only dates that do not exist, such as 31 June.
+    pub(crate) fn never_fires(&self) -> bool {
+        self.after(Timestamp::UNIX_EPOCH).is_none()
+    }
+
     /// The last time up to this one.
     #[must_use]
     pub fn until(&self, time: Timestamp) -> Option<Timestamp> {

@@ -8,6 +8,9 @@
 //! The names are those of `server/embed/config.go` in etcd 3.5, 3.6 and 3.7. A file has durations in nanoseconds, since etcd
 //! reads them as numbers there.
 
+mod cipher_suites;
+mod syntax;
+
 use std::collections::BTreeMap;
 
 use jiff::{Span, SpanRelativeTo};
@@ -20,8 +23,11 @@ enum Form {
     /// `*`, or URLs with a port.
     Origins,
     Tls,
-    List,
+    CipherSuites,
+    TokenProvider,
     Number,
+    /// For a field of etcd whose type is smaller than `uint64`.
+    NumberUpTo(u64),
     /// 0 would keep everything.
     NumberAbove0,
     Switch,
@@ -30,16 +36,29 @@ enum Form {
     /// A switch that is a feature gate from 3.6 on.
     Gate(&'static str),
 }
-use Form::{Gate, Length, LengthAbove0, List, Number, NumberAbove0, Origins, Switch, Text, Tls};
+use Form::{
+    CipherSuites, Gate, Length, LengthAbove0, Number, NumberAbove0, NumberUpTo, Origins, Switch,
+    Text, Tls, TokenProvider,
+};
+
+/// Go's `int` and `uint32`.
+const INT: Form = NumberUpTo(i64::MAX.unsigned_abs());
+const UINT32: Form = NumberUpTo(u32::MAX as u64);
+
+/// The sampling rate of tracing is per million spans.
+const MAX_SAMPLING_RATE: u64 = 1_000_000;
+
+/// Why the corruption check that kubeadm enables is rejected, as a flag and as a feature gate.
+const INITIAL_CORRUPT_CHECK: &str = "is not supported, because the check at start-up also keeps a healthy member from starting next to a corrupt one: remove it; spec.options.compactHashCheck detects corruption by majority";
 
 /// The name in etcd 3.5, where it is another one.
 type Early = Option<&'static str>;
 
 const FLAGS: [(&str, Form, Early); 41] = [
-    ("auth-token", Text, None),
+    ("auth-token", TokenProvider, None),
     ("auth-token-ttl", Number, None),
     ("backend-batch-interval", Length, None),
-    ("backend-batch-limit", Number, None),
+    ("backend-batch-limit", INT, None),
     ("backend-bbolt-freelist-type", Text, None),
     ("bcrypt-cost", Number, None),
     (
@@ -47,9 +66,9 @@ const FLAGS: [(&str, Form, Early); 41] = [
         Number,
         Some("experimental-bootstrap-defrag-threshold-megabytes"),
     ),
-    ("cipher-suites", List, None),
+    ("cipher-suites", CipherSuites, None),
     ("compact-hash-check-time", LengthAbove0, Some("experimental-compact-hash-check-time")),
-    ("compaction-batch-limit", Number, Some("experimental-compaction-batch-limit")),
+    ("compaction-batch-limit", INT, Some("experimental-compaction-batch-limit")),
     ("compaction-sleep-interval", Length, Some("experimental-compaction-sleep-interval")),
     ("corrupt-check-time", Length, Some("experimental-corrupt-check-time")),
     ("cors", Origins, None),
@@ -57,7 +76,7 @@ const FLAGS: [(&str, Form, Early); 41] = [
     ("distributed-tracing-instance-id", Text, Some("experimental-distributed-tracing-instance-id")),
     (
         "distributed-tracing-sampling-rate",
-        Number,
+        INT,
         Some("experimental-distributed-tracing-sampling-rate"),
     ),
     (
@@ -84,7 +103,7 @@ const FLAGS: [(&str, Form, Early); 41] = [
     ("grpc-keepalive-timeout", Length, None),
     ("host-whitelist", Text, None),
     ("initial-election-tick-advance", Switch, None),
-    ("max-concurrent-streams", Number, None),
+    ("max-concurrent-streams", UINT32, None),
     ("max-snapshots", NumberAbove0, None),
     ("max-wals", NumberAbove0, None),
     ("metrics", Text, None),
@@ -108,12 +127,11 @@ const FLAGS: [(&str, Form, Early); 41] = [
 ];
 
 /// Flags that have a field.
-const FIELDS: [(&str, &str); 11] = [
+const FIELDS: [(&str, &str); 10] = [
     ("auto-compaction-mode", "autoCompactionMode"),
     ("auto-compaction-retention", "autoCompactionRetention"),
     ("compact-hash-check-enabled", "compactHashCheck"),
     ("election-timeout", "electionTimeoutMs"),
-    ("feature-gates", "flags, with each gate by the name of its flag"),
     ("heartbeat-interval", "heartbeatIntervalMs"),
     ("log-level", "logLevel"),
     ("max-request-bytes", "maxRequestBytes"),
@@ -144,14 +162,46 @@ fn find(name: &str) -> Option<&'static (&'static str, Form, Early)> {
 /// Why a flag cannot be set like that.
 pub(super) fn refusal(name: &str, value: &str) -> Option<String> {
     if let Some((_, form, _)) = find(name) {
+        if let (CipherSuites, Some(suite)) = (form, cipher_suites::unknown(value)) {
+            return Some(format!("has the unknown suite {suite:?}: write {}", wanted(*form)));
+        }
         let is_refused = written(*form, value).is_none();
         return is_refused.then(|| format!("is {value:?}: write {}", wanted(*form)));
+    }
+    match meant(name) {
+        "initial-corrupt-check" => return Some(INITIAL_CORRUPT_CHECK.to_owned()),
+        "feature-gates" => {
+            let advice = items(value).map(gate_advice);
+            let advice: String = advice.map(|advice| format!("; {advice}")).collect();
+            return Some(format!("cannot be set directly{advice}"));
+        }
+        _ => {}
     }
     if let Some((_, field)) = FIELDS.iter().find(|(flag, _)| *flag == meant(name)) {
         return Some(format!("has a field of its own: spec.options.{field}"));
     }
     let names: Vec<&str> = FLAGS.iter().map(|(name, ..)| *name).collect();
-    Some(format!("is set by the operator, or no flag of etcd: there are {}", names.join(", ")))
+    let names = names.join(", ");
+    Some(format!(
+        "is set by the operator or not supported: remove it; the supported flags are {names}"
+    ))
+}
+
+/// What to write in place of one item of `feature-gates`, such as `LeaseCheckpoint=true`.
+fn gate_advice(item: &str) -> String {
+    let gate = item.split_once('=').map_or(item, |(gate, _)| gate).trim();
+    let flag = FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
+    match (flag, gate) {
+        (Some((flag, ..)), _) => format!("for {gate}, set the flag {flag}"),
+        (None, "CompactHashCheck") => format!("for {gate}, set spec.options.compactHashCheck"),
+        (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK}"),
+        (None, _) => format!("{gate} is not supported: remove it"),
+    }
+}
+
+/// The items of a comma-separated list.
+fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
 
 /// What is said of a flag, by whichever of its names.
@@ -168,13 +218,23 @@ pub(super) fn discord(flags: &BTreeMap<String, String>) -> Option<String> {
     if is_on("enable-lease-checkpoint-persist") && !is_on("enable-lease-checkpoint") {
         return Some("enable-lease-checkpoint-persist needs enable-lease-checkpoint".to_owned());
     }
+    let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
+    if is_on("enable-distributed-tracing") && rate.is_some_and(|it| it > MAX_SAMPLING_RATE) {
+        return Some(format!(
+            "distributed-tracing-sampling-rate is per million spans: set it to at most {MAX_SAMPLING_RATE}"
+        ));
+    }
+    if (value("tls-min-version"), value("tls-max-version")) == (Some("TLS1.3"), Some("TLS1.2")) {
+        return Some("tls-min-version is above tls-max-version: change one of them".to_owned());
+    }
     let suites = value("cipher-suites")?;
     if value("tls-min-version") == Some("TLS1.3") {
         return Some("cipher-suites cannot be chosen for TLS1.3".to_owned());
     }
     let is_usual = suites.contains("AES_128_GCM_SHA256");
     (!is_usual).then(|| {
-        "cipher-suites needs one with AES_128_GCM_SHA256, which HTTP/2 asks for".to_owned()
+        let suite = cipher_suites::HTTP2_ECDSA;
+        format!("cipher-suites lacks the suite that HTTP/2 requires: add {suite}")
     })
 }
 
@@ -185,16 +245,24 @@ pub(crate) fn longer_log(flags: &BTreeMap<String, String>) -> i128 {
     (files.unwrap_or(USUAL) - USUAL).clamp(0, 1 << 20) * 64_000_000
 }
 
-fn wanted(form: Form) -> &'static str {
-    match form {
-        Text | List => "text",
-        Origins => "URLs with a port, such as https://shop.example:443, or *",
+fn wanted(form: Form) -> String {
+    let text = match form {
+        Text => "text",
+        CipherSuites => {
+            "Go's names without quotes, separated by commas, such as TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
+        }
+        TokenProvider => {
+            "simple, or jwt with its options, such as jwt,sign-method=RS256,priv-key=/jwt/key.pem,ttl=10m"
+        }
+        Origins => "URLs with a port and no path, such as https://shop.example:443, or * alone",
+        NumberUpTo(max) => return format!("a whole number up to {max}"),
         Tls => "TLS1.2 or TLS1.3",
         Number => "a whole number",
         NumberAbove0 => "a whole number above 0",
         Switch | Gate(_) => "true or false",
         Length | LengthAbove0 => "a duration such as 100ms or 5m",
-    }
+    };
+    text.to_owned()
 }
 
 fn written(form: Form, value: &str) -> Option<Value> {
@@ -206,16 +274,11 @@ fn written(form: Form, value: &str) -> Option<Value> {
     };
     match form {
         Text => (!value.is_empty()).then(|| json!(value)),
-        Origins => {
-            let has_port = |url: &str| url.parse::<http::Uri>().is_ok_and(|it| it.port().is_some());
-            let mut urls = value.split(',').map(str::trim);
-            urls.all(|it| it == "*" || has_port(it)).then(|| json!(value))
-        }
+        Origins => syntax::is_origin_list(value).then(|| json!(value)),
+        TokenProvider => syntax::is_token_provider(value).then(|| json!(value)),
         Tls => ["TLS1.2", "TLS1.3"].contains(&value).then(|| json!(value)),
-        List => {
-            let items = value.split(',').map(str::trim).filter(|it| !it.is_empty());
-            Some(json!(items.collect::<Vec<_>>()))
-        }
+        CipherSuites => Some(json!(items(value).collect::<Vec<_>>())),
+        NumberUpTo(max) => value.parse::<u64>().ok().filter(|it| *it <= max).map(|it| json!(it)),
         Number => value.parse::<u64>().ok().map(|it| json!(it)),
         NumberAbove0 => value.parse::<u64>().ok().filter(|it| *it > 0).map(|it| json!(it)),
         Switch | Gate(_) => value.to_lowercase().parse::<bool>().ok().map(|it| json!(it)),
@@ -290,7 +353,76 @@ mod tests {
         assert_eq!(longer_log(&flags(&[("max-wals", "10")])), 320_000_000);
         assert!(why("quota-backend-bytes", "1").contains("spec.options.quotaBackendBytes"));
         for managed in ["data-dir", "unsafe-no-fsync", "force-new-cluster", "max-wal"] {
-            assert!(why(managed, "true").contains("there are auth-token"), "{managed}");
+            assert!(why(managed, "true").contains("flags are auth-token"), "{managed}");
         }
+    }
+
+    #[test]
+    fn values_that_stop_etcd_are_rejected() {
+        for (name, value) in [
+            ("cors", "https://shop.example:443/"),
+            ("cors", "*,https://shop.example:443"),
+            ("cors", "shop.example:443"),
+            ("cors", "ftp://shop.example:21"),
+            ("cipher-suites", "\"TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256\""),
+            (
+                "cipher-suites",
+                "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,ECDHE-RSA-AES256-GCM-SHA384",
+            ),
+            ("auth-token", "jwt"),
+            ("auth-token", "JWT,sign-method=RS256,priv-key=/k"),
+            ("auth-token", "jwt,sign-method=RS256"),
+            ("auth-token", "jwt,sign-method=rs256,priv-key=/k"),
+            ("auth-token", "jwt,sign-method=HS256,pub-key=/k"),
+            ("auth-token", "jwt, sign-method=RS256, priv-key=/k"),
+            ("auth-token", "jwt,sign-method=RS256,priv-key=/k,priv-key=/l"),
+            ("auth-token", "jwt,sign-method=RS256,priv-key=/k,ttl=1d"),
+            ("auth-token", "jwt,sign-method=RS256,priv-key=/k,ttl=300"),
+            ("auth-token", "simple,"),
+            ("max-concurrent-streams", "4294967296"),
+            ("backend-batch-limit", "9223372036854775808"),
+        ] {
+            assert!(refusal(name, value).is_some(), "{name}: {value}");
+        }
+        for pair in [
+            [("tls-min-version", "TLS1.3"), ("tls-max-version", "TLS1.2")],
+            [
+                ("enable-distributed-tracing", "true"),
+                ("distributed-tracing-sampling-rate", "1000001"),
+            ],
+        ] {
+            assert!(discord(&flags(&pair)).is_some(), "{pair:?}");
+        }
+    }
+
+    #[test]
+    fn values_that_etcd_runs_with_stay_valid() {
+        for (name, value) in [
+            ("cors", "*"),
+            ("cors", "https://shop.example:443, HTTP://[::1]:80"),
+            ("cipher-suites", "TLS_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,"),
+            ("auth-token", "simple"),
+            ("auth-token", "jwt,pub-key=/k,sign-method=ES256,unknown=1"),
+            ("auth-token", "jwt,priv-key=/k,sign-method=HS256,ttl=1h0.5m"),
+            ("max-concurrent-streams", "4294967295"),
+            ("distributed-tracing-sampling-rate", "1000001"),
+        ] {
+            assert_eq!(refusal(name, value), None, "{name}: {value}");
+            assert_eq!(discord(&flags(&[(name, value)])), None, "{name}: {value}");
+        }
+    }
+
+    #[test]
+    fn kubeadms_flags_are_rejected_with_the_real_reason() {
+        let why = |name, value| refusal(name, value).unwrap_or_default();
+        assert_eq!(why("--experimental-initial-corrupt-check", "true"), INITIAL_CORRUPT_CHECK);
+        assert!(
+            why("--feature-gates", "InitialCorruptCheck=true").ends_with(INITIAL_CORRUPT_CHECK)
+        );
+        assert_eq!(
+            why("feature-gates", "LeaseCheckpoint=true, CompactHashCheck=false,Other=true"),
+            "cannot be set directly; for LeaseCheckpoint, set the flag enable-lease-checkpoint; \
+             for CompactHashCheck, set spec.options.compactHashCheck; Other is not supported: remove it"
+        );
     }
 }

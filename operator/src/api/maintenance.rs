@@ -113,6 +113,15 @@ impl MaintenanceWindow {
 }
 
 impl Maintenance {
+    /// One message for each window whose schedule never fires.
+    pub(crate) fn windows_that_never_open(&self) -> impl Iterator<Item = String> {
+        let schedules = self.windows.iter().map(|window| &window.schedule);
+        let never = schedules.filter(|it| it.parse::<Schedule>().is_ok_and(|it| it.never_fires()));
+        never.map(|schedule| format!(
+            "spec.maintenance.windows has the schedule {schedule:?}, which never fires: choose a day that exists in that month, or remove the window"
+        ))
+    }
+
     /// How it stands with all windows together. One that cannot be understood is refused before.
     pub(crate) fn at(&self, now: Timestamp) -> WindowState {
         let states = self.windows.iter().filter_map(|window| window.at(now).ok());

@@ -6,13 +6,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use kube::ResourceExt;
+use serde_json::{Map, Value, json};
 
 use super::{
     Followed, Invalid, checked, client_certificates::keep_certificates, defaults::complete,
     downgraded,
 };
 use crate::{
-    api::{EtcdCluster, EtcdUser, PeerConnections},
+    api::{EtcdCluster, EtcdClusterSpec, EtcdUser, Maintenance, PeerConnections},
     desired::{Desired, Listeners},
     identity::domain_of,
     observe::{LiveObjects, PodView},
@@ -115,4 +116,53 @@ fn taken_over_peers(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
     let data = claims.find_map(|claim| claim.annotations().get(DATA_OF)?.parse::<DataOf>().ok())?;
     Some(if data.over_tls { PeerConnections::Secure } else { PeerConnections::Plain })
+}
+
+/// Rejects mistakes that earlier releases accepted, unless `last_valid_spec` already has them. Without that exception, an
+/// operator upgrade would leave a running cluster with no valid spec, and the operator would stop repairing it.
+pub(super) fn check_new_mistakes(
+    cluster: &EtcdCluster,
+    last_valid_spec: Option<&Map<String, Value>>,
+) -> Result<(), Invalid> {
+    let mut found = mistakes(&cluster.spec);
+    if found.is_empty() {
+        return Ok(());
+    }
+    let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
+        Some(spec) => mistakes(&spec),
+        None if cluster.has_begun() => return Ok(()),
+        None => Vec::new(),
+    };
+    found.retain(|it| !known.contains(it));
+    if found.is_empty() { Ok(()) } else { Err(Invalid::Fields(found.join("; "))) }
+}
+
+fn mistakes(spec: &EtcdClusterSpec) -> Vec<String> {
+    let windows = spec.maintenance.iter().flat_map(Maintenance::windows_that_never_open);
+    windows.chain(spec.cipher_suite_conflict()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
+        let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});
+        let cluster = serde_json::from_value(cluster).expect("a cluster");
+        check_new_mistakes(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
+    }
+
+    #[test]
+    fn a_mistake_is_rejected_unless_the_cluster_already_runs_with_it() {
+        let window = |schedule: &str| json!({"maintenance": {"windows": [{"schedule": schedule, "duration": "4h"}]}});
+        let flags = json!({"cipher-suites": "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"});
+        let (correct, running) = (window("0 2 29 2 *"), || json!({"clusterID": "c"}));
+        assert!(is_accepted(&correct, json!({}), None));
+        for spec in [window("0 2 31 6 *"), json!({"tls": {}, "options": {"flags": flags}})] {
+            assert!(!is_accepted(&spec, json!({}), None), "a new cluster: {spec}");
+            assert!(!is_accepted(&spec, running(), Some(&correct)), "an edit: {spec}");
+            assert!(is_accepted(&spec, running(), Some(&spec)), "an operator upgrade: {spec}");
+            assert!(is_accepted(&spec, running(), None), "a deleted StatefulSet: {spec}");
+        }
+    }
 }
