@@ -36,10 +36,14 @@ pub fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static st
     let schedules = [("schedule", &options.schedule), ("drill", &options.drill)];
     let invalid = schedules.into_iter().find_map(|(field, text)| {
         let text = text.as_ref()?;
-        let error = text.parse::<Schedule>().err()?;
-        Some(format!(
-            "spec.backup.{field} {text:?} is not five fields of cron, as in `0 */6 * * *`: {error}"
-        ))
+        match text.parse::<Schedule>() {
+            Ok(schedule) => schedule.never_fires().then(|| format!(
+                "spec.backup.{field} {text:?} never fires: choose a day that exists in that month"
+            )),
+            Err(error) => Some(format!(
+                "spec.backup.{field} {text:?} is not five fields of cron, as in `0 */6 * * *`: {error}"
+            )),
+        }
     });
     if let Some(message) = invalid {
         return Some((false, "InvalidSchedule", message));
@@ -167,5 +171,16 @@ mod tests {
         assert_eq!(judged(None, None, "2027-12-19T21:00:00Z"), None);
         let six = judged(Some("0 0 9 * * *"), None, "2026-12-18T10:00:00Z");
         assert_eq!(six, Some((false, "InvalidSchedule")));
+    }
+
+    #[test]
+    fn a_schedule_or_drill_that_never_fires_is_reported() {
+        let now = "2026-12-18T10:00:00Z";
+        assert_eq!(judged(Some("0 2 31 6 *"), None, now), Some((false, "InvalidSchedule")));
+        assert_eq!(judged(Some("0 2 29 2 *"), None, now), Some((true, "Fresh")));
+        let mut backups = Backups::default();
+        backups.options.drill = Some("0 0 30 2 *".to_owned());
+        let (_, _, message) = condition(&backups, at(now)).expect("a condition");
+        assert!(message.starts_with("spec.backup.drill \"0 0 30 2 *\" never fires"), "{message}");
     }
 }
