@@ -3,17 +3,22 @@
 //! Owns: which fields of a pod's spec may be said, and how they are put beside the operator's.
 //! Always holds: what makes a pod a member stays as it is: its image, its command, its probes and its volumes.
 
+use std::path::{Component, Path, PathBuf};
+
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Map, Value, json};
 
 use super::{PodTemplate, kubernetes::refusal};
+use crate::identity::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
 /// The container of the member.
 const CONTAINER: &str = "etcd";
 /// Volumes that it has anyway.
 const VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
 /// Where they are mounted, and the member's own.
-const MOUNTS: [&str; 2] = ["/var/lib/etcd", "/etc/etcd"];
+const MOUNTS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, AUTHORITIES_MOUNT];
+/// The name by which the user's containers mount the data volume. Its real name contains the cluster's UID.
+const DATA_ALIAS: &str = "data";
 
 /// Fields that a pod template had before it had a whole spec.
 const OF_THEIR_OWN: [&str; 7] = [
@@ -82,7 +87,7 @@ impl PodTemplate {
             }
             let mounts = container["volumeMounts"].as_array().into_iter().flatten();
             let mut paths = mounts.filter_map(|it| it["mountPath"].as_str());
-            let taken = paths.find(|path| MOUNTS.iter().any(|own| path.starts_with(own)));
+            let taken = paths.find(|path| is_in_operator_mount(path));
             broken.extend(taken.map(|path| {
                 format!("{place}.containers: {path} is where the operator mounts something: choose another path")
             }));
@@ -113,13 +118,18 @@ impl PodTemplate {
     /// Whether a pod may be kept from clients by something else than etcd.
     pub(crate) fn has_more_to_get_ready(&self) -> bool {
         let others = items(&self.spec, "containers").any(|it| it["name"] != CONTAINER);
-        others || items(&self.spec, "readinessGates").next().is_some()
+        let mut init_containers = items(&self.spec, "initContainers");
+        let has_native_sidecar = init_containers.any(|it| it["restartPolicy"] == "Always");
+        others || has_native_sidecar || items(&self.spec, "readinessGates").next().is_some()
     }
 
     /// Puts it beside what the operator says of a pod.
-    pub(crate) fn add_to(&self, pod: &mut Value) {
+    pub(crate) fn add_to(&self, pod: &mut Value, data_volume: &str) {
         let mut spec = json!(self.spec);
         leave_out_defaults(&mut spec);
+        if !items(&self.spec, "volumes").any(|it| it["name"] == DATA_ALIAS) {
+            resolve_data_alias(&mut spec, data_volume);
+        }
         if spec["hostNetwork"] == true && spec["dnsPolicy"].is_null() {
             // The node's own names members do not.
             spec["dnsPolicy"] = json!("ClusterFirstWithHostNet");
@@ -140,6 +150,35 @@ impl PodTemplate {
                 }
                 _ => pod[field] = value.clone(),
             }
+        }
+    }
+}
+
+/// Whether `path` is a directory that the operator mounts, or lies below one.
+fn is_in_operator_mount(path: &str) -> bool {
+    let mut cleaned = PathBuf::new();
+    for component in Path::new(path).components() {
+        if component == Component::ParentDir {
+            cleaned.pop();
+        } else {
+            cleaned.push(component);
+        }
+    }
+    MOUNTS.iter().any(|mount| cleaned.starts_with(mount))
+}
+
+/// Points every mount of [`DATA_ALIAS`] at the data volume.
+fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
+    fn items_mut<'a>(
+        object: &'a mut Value,
+        field: &'static str,
+    ) -> impl Iterator<Item = &'a mut Value> {
+        object.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
+    }
+    for field in ["containers", "initContainers"] {
+        let mounts = items_mut(spec, field).flat_map(|it| items_mut(it, "volumeMounts"));
+        for mount in mounts.filter(|it| it["name"] == DATA_ALIAS) {
+            mount["name"] = json!(data_volume);
         }
     }
 }
@@ -218,7 +257,7 @@ mod tests {
             "containers": [{"name": "etcd", "image": "etcd:1", "env": [{"name": "GOMAXPROCS", "value": "2"}],
                 "volumeMounts": [{"name": "config"}]}],
         });
-        template.add_to(&mut pod);
+        template.add_to(&mut pod, "data-0f48f0d5");
         assert_eq!(
             pod,
             json!({
@@ -262,5 +301,46 @@ mod tests {
         assert_eq!(unfolded.priority_class_name.as_deref(), Some("high"));
         assert_eq!(unfolded.node_selector["disk"], "ssd");
         assert!(unfolded.spec.is_empty());
+    }
+
+    #[test]
+    fn mount_paths_are_compared_by_component() {
+        let is_accepted = |path: &str| {
+            let mounts = json!([{"name": "x", "mountPath": path}]);
+            template(json!({"containers": [{"name": "etcd", "volumeMounts": mounts}]}))
+                .broken()
+                .is_empty()
+        };
+        for path in ["/etc/etcd-secret", "/var/lib/etcd-backup", "/etc/etcd-tls-old"] {
+            assert!(is_accepted(path), "{path}");
+        }
+        for path in ["/etc/etcd/", "/etc/etcd-tls", "/etc/etcd-authorities/x", "/etc//x/../etcd"] {
+            assert!(!is_accepted(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn data_names_the_data_volume_unless_the_user_has_a_volume_of_that_name() {
+        let mounted = |volumes: Value| {
+            let mounts = json!([{"name": "data", "mountPath": "/data"}]);
+            let container =
+                |name: &str| json!({"name": name, "image": "busybox", "volumeMounts": mounts});
+            let (init, sidecar) = (container("owner"), container("sidecar"));
+            let spec =
+                json!({"initContainers": [init], "containers": [sidecar], "volumes": volumes});
+            let mut pod = json!({});
+            template(spec).add_to(&mut pod, "data-0f48f0d5");
+            ["initContainers", "containers"].map(|it| pod[it][0]["volumeMounts"][0]["name"].clone())
+        };
+        assert_eq!(mounted(json!([])), ["data-0f48f0d5"; 2]);
+        assert_eq!(mounted(json!([{"name": "data", "emptyDir": {}}])), ["data"; 2]);
+    }
+
+    #[test]
+    fn a_native_sidecar_counts_for_readiness() {
+        let mut container = json!({"name": "proxy", "image": "proxy:1"});
+        assert!(!template(json!({"initContainers": [container]})).has_more_to_get_ready());
+        container["restartPolicy"] = json!("Always");
+        assert!(template(json!({"initContainers": [container]})).has_more_to_get_ready());
     }
 }

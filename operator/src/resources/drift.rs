@@ -33,9 +33,12 @@ pub fn covers(live: &Value, wanted: &Value) -> bool {
                 ) if live.len() != wanted.len() => false,
                 // An empty one selects everything.
                 ("namespaceSelector" | "podSelector", Value::Null, wanted) => wanted.is_null(),
-                ("limits" | "requests", Value::Object(live), Value::Object(wanted)) => {
-                    same_amounts(live, wanted)
-                }
+                (
+                    "limits" | "requests" | "overhead",
+                    Value::Object(live),
+                    Value::Object(wanted),
+                ) => same_amounts(live, wanted),
+                ("sizeLimit" | "divisor", live, wanted) => same_amount(live, wanted),
                 _ => covers(live, wanted),
             }
         }),
@@ -100,11 +103,52 @@ pub fn without_added_items(live: &Value, wanted: &Value) -> Value {
 
 /// The API server writes amounts in its own way: `1024Mi` is read back as `1Gi`.
 fn same_amounts(live: &Map<String, Value>, wanted: &Map<String, Value>) -> bool {
-    let amount = |value: &Value| quantity::thousandths(&Quantity(value.as_str()?.to_owned()));
-    wanted.iter().all(|(key, wanted)| {
-        let live = live.get(key).unwrap_or(&Value::Null);
-        live == wanted || (amount(live).is_some() && amount(live) == amount(wanted))
-    })
+    wanted.iter().all(|(key, wanted)| same_amount(live.get(key).unwrap_or(&Value::Null), wanted))
+}
+
+fn same_amount(live: &Value, wanted: &Value) -> bool {
+    let amount = |value: &Value| {
+        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        quantity::thousandths(&Quantity(text))
+    };
+    live == wanted || (amount(live).is_some() && amount(live) == amount(wanted))
+}
+
+/// Fields of a pod or a Service in which the API server reads 0 or `false` as "not set": their Go types are no pointers.
+const UNSET_WHEN_ZERO: [&str; 11] = [
+    "chapAuthDiscovery",
+    "chapAuthSession",
+    "failureThreshold",
+    "healthCheckNodePort",
+    "hostPort",
+    "initialDelaySeconds",
+    "partition",
+    "periodSeconds",
+    "sslEnabled",
+    "successThreshold",
+    "timeoutSeconds",
+];
+
+/// Maps in which an empty string is a value.
+const LABEL_MAPS: [&str; 3] = ["matchLabels", "nodeSelector", "selector"];
+
+/// Removes the fields of a spec that the API server drops or replaces with a default. With them, the live object would
+/// never match, and every reconcile would apply it again.
+pub(super) fn remove_unset_fields(spec: &mut Value) {
+    match spec {
+        Value::Object(fields) => {
+            fields.retain(|name, value| {
+                let is_zero = *value == 0 || *value == false;
+                !(value.is_null()
+                    || *value == ""
+                    || (is_zero && UNSET_WHEN_ZERO.contains(&name.as_str())))
+            });
+            let nested = fields.iter_mut().filter(|(name, _)| !LABEL_MAPS.contains(&name.as_str()));
+            nested.for_each(|(_, value)| remove_unset_fields(value));
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_unset_fields),
+        _ => {}
+    }
 }
 
 #[cfg(test)]
@@ -182,5 +226,23 @@ mod tests {
     fn an_absent_empty_map_is_no_drift() {
         assert!(covers(&json!({"spec": {}}), &json!({"spec": {"emptyDir": {}}})));
         assert!(!covers(&json!({"spec": {}}), &json!({"spec": {"a": 1}})));
+    }
+
+    #[test]
+    fn every_quantity_is_compared_by_value() {
+        let live = json!({"limits": {"cpu": "2"}, "overhead": {"cpu": "1"}, "divisor": "1Mi"});
+        let wanted =
+            json!({"limits": {"cpu": 2}, "overhead": {"cpu": "1000m"}, "divisor": "1024Ki"});
+        assert!(covers(&live, &wanted));
+        assert!(!covers(&live, &json!({"divisor": "1M"})));
+        assert!(!covers(&live, &json!({"sizeLimit": "1Gi"})));
+    }
+
+    #[test]
+    fn an_empty_label_value_is_not_an_unset_field() {
+        let mut spec =
+            json!({"nodeSelector": {"etcd": ""}, "loadBalancerIP": "", "healthCheckNodePort": 0});
+        remove_unset_fields(&mut spec);
+        assert_eq!(spec, json!({"nodeSelector": {"etcd": ""}}));
     }
 }

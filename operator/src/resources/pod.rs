@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use sha1::{Digest, Sha1};
 
 use super::{
-    annotated, member_config,
+    annotated, drift, member_config,
     rendering::{RENDERING, RENDERING_ANNOTATION},
     tls,
 };
@@ -98,7 +98,18 @@ pub(super) fn template(desired: &Desired) -> Value {
     let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING.to_string());
     let mut template = rendered(desired, [hash, rendering].into());
     on_linux(&mut template["spec"]["nodeSelector"]);
+    keep_anti_affinity(&mut template["spec"]["affinity"], desired);
+    drift::remove_unset_fields(&mut template["spec"]);
     template
+}
+
+/// Adds the default anti-affinity to an affinity that has none. It is only a scheduling preference, so it is not part of
+/// the hash: running members are not restarted for it.
+fn keep_anti_affinity(affinity: &mut Value, desired: &Desired) {
+    const FIELD: &str = "podAntiAffinity";
+    if affinity[FIELD].is_null() {
+        affinity[FIELD] = apart(desired)[FIELD].take();
+    }
 }
 
 /// There is no etcd image for other systems. Not part of the hash: no member that runs is restarted for it.
@@ -142,7 +153,7 @@ fn pod_spec(desired: &Desired) -> Value {
     });
     extend_list(&mut spec["volumes"], tls::volumes(desired));
     extend(&mut spec, scheduling(pod));
-    pod.add_to(&mut spec);
+    pod.add_to(&mut spec, &desired.identity.volume());
     spec
 }
 
@@ -352,6 +363,61 @@ fn readiness_probe(desired: &Desired) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::validate::validate;
+
+    fn with_pod_template(pod_template: Value) -> Desired {
+        let cluster = json!({
+            "metadata": {"name": "demo", "namespace": "n", "uid": "u-1"},
+            "spec": {"podTemplate": pod_template},
+        });
+        let cluster = serde_json::from_value(cluster).expect("a cluster");
+        validate(&cluster, "cluster.local").expect("a valid spec")
+    }
+
+    #[test]
+    fn node_affinity_keeps_the_default_anti_affinity_without_a_restart() {
+        let term = json!({"matchExpressions": [{"key": "disk", "operator": "Exists"}]});
+        let nodes = json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}});
+        let affinity = json!({"nodeAffinity": nodes});
+        let desired = with_pod_template(json!({"affinity": affinity}));
+        let mut expected = apart(&desired);
+        expected["nodeAffinity"] = nodes;
+        assert_eq!(template(&desired)["spec"]["affinity"], expected);
+        assert_eq!(pod_spec(&desired)["affinity"], affinity, "the hash covers this");
+        let disabled = json!({"podAntiAffinity": {}});
+        let desired = with_pod_template(json!({"affinity": disabled}));
+        assert_eq!(template(&desired)["spec"]["affinity"], disabled);
+    }
+
+    #[test]
+    fn a_template_matches_what_the_api_server_stores_of_it() {
+        let template_of = |toleration: Value, sidecar: Value, size: &str| {
+            let volumes = json!([{"name": "scratch", "emptyDir": {"sizeLimit": size}}]);
+            let spec =
+                json!({"tolerations": [toleration], "containers": [sidecar], "volumes": volumes});
+            template(&with_pod_template(json!({"spec": spec})))["spec"].take()
+        };
+        let written = template_of(
+            json!({"key": "dedicated", "operator": "Exists", "value": "", "tolerationSeconds": 0}),
+            json!({
+                "name": "proxy", "image": "proxy:1", "imagePullPolicy": null,
+                "ports": [{"containerPort": 80, "hostPort": 0}],
+                "readinessProbe": {"tcpSocket": {"port": 80}, "initialDelaySeconds": 0, "periodSeconds": 0},
+            }),
+            "1024Mi",
+        );
+        let stored = template_of(
+            json!({"key": "dedicated", "operator": "Exists", "tolerationSeconds": 0}),
+            json!({
+                "name": "proxy", "image": "proxy:1", "imagePullPolicy": "IfNotPresent",
+                "ports": [{"containerPort": 80}],
+                "readinessProbe": {"tcpSocket": {"port": 80}, "periodSeconds": 10},
+            }),
+            "1Gi",
+        );
+        assert!(drift::covers(&stored, &written), "{stored} does not cover {written}");
+        assert_eq!(written["tolerations"][0]["tolerationSeconds"], 0);
+    }
 
     #[test]
     fn go_leaves_a_tenth_of_the_memory_and_rounds_cores_up() {

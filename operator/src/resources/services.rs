@@ -75,5 +75,6 @@ pub fn client(desired: &Desired) -> Value {
     if let Some(spec) = service["spec"].as_object_mut() {
         spec.extend(user.spec.clone());
     }
+    super::drift::remove_unset_fields(&mut service["spec"]);
     service
 }
