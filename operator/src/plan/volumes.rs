@@ -11,6 +11,7 @@ use super::{Action, Waiting};
 use crate::{
     observe::{ClaimView, Observed},
     quantity,
+    resources::stateful_set::LARGEST_SPEC_SIZE,
     validate::Desired,
 };
 
@@ -48,6 +49,11 @@ pub(super) fn refused(desired: &Desired, observed: &Observed) -> Option<Waiting>
     let mut classes = observed.claims.values().filter_map(|claim| claim.class.as_ref());
     if let Some((wanted, has)) = wanted.zip(classes.find(|has| Some(*has) != wanted)) {
         return Some(Waiting::StorageClassRefused { wanted: wanted.clone(), has: has.clone() });
+    }
+    // Claims that were enlarged from outside are no fault of a spec that was never lowered.
+    let earlier = desired.claims.annotations.get(LARGEST_SPEC_SIZE).cloned().map(Quantity);
+    if earlier.is_some_and(|earlier| !quantity::less(&desired.storage_size, &earlier)) {
+        return None;
     }
     // A disk that somebody has given may be larger than was asked for.
     let sizes = observed.claims.values().filter_map(|claim| {

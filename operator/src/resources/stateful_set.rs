@@ -91,6 +91,10 @@ pub(crate) fn taken_claim(uid: &str, revision: &str, by: &str, now: Timestamp) -
     }})
 }
 
+/// The annotation of a claim with the largest size that `spec.storage.size` has requested. It distinguishes a lowered
+/// spec from a claim that an autoresizer or a user has enlarged.
+pub(crate) const LARGEST_SPEC_SIZE: &str = "etcd.etcd.io/largest-spec-size";
+
 /// The change that has a volume outlive its claim.
 pub(crate) fn retained_volume() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})

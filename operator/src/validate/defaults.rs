@@ -4,15 +4,16 @@
 //! Always holds: a cluster that does not say is one of the first builds, which had those of etcd. That caches show
 //! nothing of a cluster that runs does not say so: they may be behind.
 
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 
 use super::{Desired, release};
 use crate::{
     api::EtcdCluster,
     defaults::Defaults,
-    observe::{LiveObjects, capacity, is_owned_by, lasting_size},
+    observe::{LiveObjects, capacity, is_owned_by, lasting_size, requested},
     quantity,
-    resources::{DEFAULTS_ANNOTATION, pod::CONTAINER},
+    resources::{DEFAULTS_ANNOTATION, pod::CONTAINER, stateful_set::LARGEST_SPEC_SIZE},
 };
 
 /// Adds what the spec leaves out.
@@ -24,6 +25,21 @@ pub(super) fn complete(desired: &mut Desired, cluster: &EtcdCluster, live: &Live
     if desired.defaults != Defaults::Etcd {
         desired.options = desired.defaults.complete(&desired.options, volume(desired, live));
     }
+    let size = largest_spec_size(desired, live);
+    desired.claims.annotations.insert(LARGEST_SPEC_SIZE.to_owned(), size.0);
+}
+
+/// The largest size that the spec has requested, now or earlier. An earlier size counts only as far as a claim requests
+/// it, because the user may take back an expansion that failed. For claims that an earlier release created, the size in
+/// the StatefulSet's claim template stands in for the annotation.
+fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
+    let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
+    let initial = set.and_then(|set| requested(set.volume_claim_templates.as_ref()?.first()?));
+    let earlier = live.claims.values().filter_map(|claim| {
+        let recorded = claim.annotations().get(LARGEST_SPEC_SIZE).cloned().map(Quantity);
+        Some(quantity::smaller(recorded.as_ref().or(initial)?, requested(claim)?).clone())
+    });
+    earlier.fold(desired.storage_size.clone(), |one, other| quantity::larger(&one, &other).clone())
 }
 
 /// What members go on with where the spec asks for a version that is refused: its registry may name releases in a way
@@ -204,5 +220,33 @@ mod tests {
         });
         live.claims = [(0, serde_json::from_value(claim).expect("a claim"))].into();
         assert_eq!(quota(&cluster, &live), Some(3840));
+    }
+
+    #[test]
+    fn the_largest_spec_size_ignores_claims_that_were_enlarged_from_outside() {
+        let mut cluster = cluster(json!({"clusterID": "c"}));
+        let mut live = objects(&cluster, Defaults::Lasting);
+        for (spec, recorded, requested, expected) in [
+            ("1Gi", Some("1Gi"), "10Gi", "1Gi"),
+            ("1Gi", None, "10Gi", "1Gi"),
+            // The spec is raised, and lowered after the claim has grown.
+            ("8Gi", Some("1Gi"), "1Gi", "8Gi"),
+            ("2Gi", Some("8Gi"), "8Gi", "8Gi"),
+            ("512Mi", None, "1Gi", "1Gi"),
+            // The StorageClass did not allow the expansion.
+            ("1Gi", Some("8Gi"), "1Gi", "1Gi"),
+        ] {
+            cluster.spec.storage.size.0 = spec.to_owned();
+            let claim = json!({
+                "metadata": {"annotations": recorded.map(|it| json!({LARGEST_SPEC_SIZE: it}))},
+                "spec": {"resources": {"requests": {"storage": requested}}},
+            });
+            live.claims = [(0, serde_json::from_value(claim).expect("a claim"))].into();
+            let annotations = completed(&cluster, &live).claims.annotations;
+            assert_eq!(
+                annotations[LARGEST_SPEC_SIZE], expected,
+                "{spec}, {recorded:?}, {requested}"
+            );
+        }
     }
 }

@@ -109,3 +109,20 @@ fn a_volume_of_a_broken_number_of_bytes_is_told_in_whole_ones() {
     let size = status(&desired, &observed).volume_size.expect("a size");
     assert_eq!(size.0, "1288490189");
 }
+
+#[test]
+fn enlarged_claims_are_a_fault_only_if_the_spec_was_lowered() {
+    for (largest_spec_size, is_rejected) in [("8Gi", false), ("10Gi", true)] {
+        let (mut desired, mut observed) = read(RUNS);
+        desired.storage_size = Quantity("8Gi".into());
+        let annotation = "etcd.etcd.io/largest-spec-size".to_owned();
+        desired.claims.annotations.insert(annotation, largest_spec_size.to_owned());
+        for claim in observed.claims.values_mut() {
+            claim.requested = Some(Quantity("10Gi".into()));
+            claim.capacity = claim.requested.clone();
+        }
+        let planned = print(&plan(&desired, &observed, NOW));
+        assert!(planned.contains("nothing to do"), "{planned}");
+        assert_eq!(planned.contains("VolumeShrinkRefused"), is_rejected, "{planned}");
+    }
+}
