@@ -14,23 +14,20 @@ use rustls::{
         verify_server_name,
     },
     crypto::ring,
-    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
+    pki_types::{CertificateDer, ServerName, UnixTime},
     server::ParsedCertificate,
 };
 use x509_parser::parse_x509_certificate;
 
 use super::NoHttp;
-
-const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-const END: &str = "-----END CERTIFICATE-----";
-/// How a certificate begins that is no text.
-const BINARY: &[u8] = &[0x30, 0x82];
+use crate::tls::read_bundle;
 
 /// What TLS does, with these authorities beside the usual ones.
 pub(super) fn client_config(own: &[u8]) -> Result<ClientConfig, NoHttp> {
     let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let named = certificates(own)?;
+    let named = read_bundle(own).map_err(|_| NoHttp::NoAuthority)?;
+    let named: Vec<_> = named.into_iter().map(|entry| entry.der).collect();
     let (read, _) = roots.add_parsable_certificates(named.iter().cloned());
     if read == 0 && !named.is_empty() {
         return Err(NoHttp::NoAuthority);
@@ -43,25 +40,6 @@ pub(super) fn client_config(own: &[u8]) -> Result<ClientConfig, NoHttp> {
     let verifier = Arc::new(Verifier { usual, named });
     let config = config.dangerous();
     Ok(config.with_custom_certificate_verifier(verifier).with_no_client_auth())
-}
-
-/// The certificates of a file, however it was saved: with line ends of Windows, indented, on one line, or in binary.
-fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, NoHttp> {
-    if file.starts_with(BINARY) {
-        return Ok(vec![file.to_vec().into()]);
-    }
-    let text = String::from_utf8_lossy(file).replace("\\n", "\n");
-    if text.trim().is_empty() {
-        return Ok(Vec::new());
-    }
-    let read = |rest: &str| {
-        let (content, _) = rest.split_once(END)?;
-        let content: String = content.split_whitespace().collect();
-        CertificateDer::from_pem_slice(format!("{BEGIN}\n{content}\n{END}\n").as_bytes()).ok()
-    };
-    let all: Option<Vec<_>> = text.split(BEGIN).skip(1).map(read).collect();
-    let all = all.filter(|all| !all.is_empty());
-    all.ok_or(NoHttp::NoAuthority)
 }
 
 #[derive(Debug)]

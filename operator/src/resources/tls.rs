@@ -20,7 +20,7 @@ use crate::{
     api::{EtcdUser, IssuerReference, TlsMode},
     desired::{Desired, Listeners},
     identity::{AUTHORITIES_MOUNT, CLIENT_PORT, PEER_PORT, SECURE_PEER_PORT, TLS_MOUNT},
-    tls::{Authorities, ExternalCertificate, InUse, Pair, Signers, TlsClient, split},
+    tls::{Authorities, ExternalCertificate, InUse, Pair, Signers, TlsClient, read_bundle, split},
 };
 
 /// The annotation of a pod that serves clients over TLS, with the mode.
@@ -282,10 +282,12 @@ pub(crate) fn read_signers(secret: &Secret) -> Option<Signers> {
 
 /// A certificate that a user brings.
 pub(crate) fn read_own(secret: &Secret) -> Option<ExternalCertificate> {
-    Some(ExternalCertificate {
-        server: pair(secret, "tls")?,
-        authorities: split(&text(secret, AUTHORITIES).unwrap_or_default()),
-    })
+    let authorities = match read_bundle(bytes(secret, AUTHORITIES).unwrap_or_default()) {
+        Ok(entries) => entries.into_iter().map(|entry| entry.pem).collect(),
+        // `ExternalCertificate::check` reports a damaged block.
+        Err(_) => split(&text(secret, AUTHORITIES).unwrap_or_default()),
+    };
+    Some(ExternalCertificate { server: pair(secret, "tls")?, authorities })
 }
 
 /// What cert-manager is to have signed for the members, under these names.
@@ -359,7 +361,56 @@ fn pair(secret: &Secret, name: &str) -> Option<Pair> {
     Some(Pair { certificate: certificate?, key: key? })
 }
 
+fn bytes<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
+    Some(&secret.data.as_ref()?.get(key)?.0)
+}
+
+/// PEM blocks are ASCII, but the comments around them may be in any encoding.
 fn text(secret: &Secret, key: &str) -> Option<String> {
-    let bytes = secret.data.as_ref()?.get(key)?;
-    String::from_utf8(bytes.0.clone()).ok()
+    Some(String::from_utf8_lossy(bytes(secret, key)?).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertifiedKey, generate_simple_self_signed};
+
+    use super::*;
+
+    const NAME: &str = "demo-client";
+
+    fn read(ca: &[u8], certificate: &[u8], key: &[u8]) -> ExternalCertificate {
+        let data = [(AUTHORITIES, ca), ("tls.crt", certificate), ("tls.key", key)];
+        let data = data.map(|(name, bytes)| (name.to_owned(), ByteString(bytes.to_vec())));
+        read_own(&Secret { data: Some(data.into()), ..Secret::default() }).expect("a certificate")
+    }
+
+    fn check(certificate: &ExternalCertificate) -> Result<(), String> {
+        let now = "2026-12-20T00:00:00Z".parse().expect("a time");
+        certificate.check(&[NAME.to_owned()], now).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_users_secret_is_read_however_its_files_were_saved() {
+        let CertifiedKey { cert, signing_key } =
+            generate_simple_self_signed([NAME.to_owned()]).expect("a certificate");
+        let latin1 = |pem: &str| [b"friendlyName: Autorit\xe9\n", pem.as_bytes()].concat();
+        let (pem, key) = (cert.pem(), latin1(&signing_key.serialize_pem()));
+        for ca in [latin1(&pem), pem.replace('\n', " ").into_bytes(), cert.der().to_vec()] {
+            let certificate = read(&ca, &latin1(&pem), &key);
+            assert_eq!(certificate.authorities, std::slice::from_ref(&pem));
+            assert_eq!(check(&certificate), Ok(()));
+        }
+        let windows = pem.replace('\n', "\r\n");
+        let authorities = read(windows.as_bytes(), pem.as_bytes(), &key).authorities;
+        assert_eq!(authorities, split(&windows), "other bytes would restart the members");
+    }
+
+    #[test]
+    fn a_certificate_without_subject_alternative_names_is_reported_as_such() {
+        let CertifiedKey { cert, signing_key } =
+            generate_simple_self_signed(Vec::new()).expect("a certificate");
+        let (pem, key) = (cert.pem(), signing_key.serialize_pem());
+        let error = check(&read(pem.as_bytes(), pem.as_bytes(), key.as_bytes())).unwrap_err();
+        assert!(error.contains("subject alternative names") && error.ends_with(NAME), "{error}");
+    }
 }

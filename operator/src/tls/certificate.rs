@@ -146,6 +146,11 @@ pub(super) fn name_for(
     let Some(name) = names.iter().find(is_for) else {
         let has: Vec<String> = has.into_iter().collect();
         let wanted = names.first().cloned().unwrap_or_default();
+        if has.is_empty() {
+            return Err(TlsFailed::Unsound(format!(
+                "it has no DNS names or IP addresses as subject alternative names (SANs), and clients ignore the common name: issue it with the SAN {wanted}"
+            )));
+        }
         return Err(TlsFailed::Unsound(format!(
             "it is for {}; clients connect to {wanted}",
             has.join(", ")

@@ -7,6 +7,7 @@
 //! Deliberately does not know: Kubernetes, and where any of it is kept.
 
 mod authority;
+mod bundle;
 mod certificate;
 mod client;
 #[cfg(test)]
@@ -19,6 +20,7 @@ mod state;
 use std::fmt;
 
 pub use authority::{Authorities, Signers};
+pub(crate) use bundle::read_bundle;
 pub use certificate::{ExternalCertificate, Shown, expires, split};
 pub use client::TlsClient;
 pub use in_use::{InUse, Others, Wanted};

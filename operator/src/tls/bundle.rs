@@ -1,0 +1,54 @@
+//! The reader for CA bundles that users provide, for members and for backup stores.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use rustls::pki_types::{CertificateDer, pem::PemObject};
+
+const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+const END: &str = "-----END CERTIFICATE-----";
+/// The first bytes of a DER certificate.
+const DER_PREFIX: &[u8] = &[0x30, 0x82];
+
+/// The file has no certificate, or a damaged one.
+#[derive(Debug, thiserror::Error)]
+#[error("the file is not a certificate bundle")]
+pub(crate) struct InvalidBundle;
+
+/// One certificate of a bundle.
+pub(crate) struct BundleEntry {
+    pub(crate) der: CertificateDer<'static>,
+    /// A block that is valid PEM keeps its bytes, because the pod template hash depends on them.
+    pub(crate) pem: String,
+}
+
+/// Reads a DER certificate or a PEM file. A PEM file may be indented or on one line, and may have Windows line endings
+/// and comments in any encoding. A blank file has no certificates.
+pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidBundle> {
+    if file.starts_with(DER_PREFIX) {
+        return Ok(vec![BundleEntry { der: file.to_vec().into(), pem: encode(file) }]);
+    }
+    let text = String::from_utf8_lossy(file).replace("\\n", "\n");
+    if text.trim().is_empty() {
+        return Ok(Vec::new());
+    }
+    let entries: Option<Vec<_>> = text.split(BEGIN).skip(1).map(read_block).collect();
+    entries.filter(|entries| !entries.is_empty()).ok_or(InvalidBundle)
+}
+
+/// Reads the block whose content starts at `rest`.
+fn read_block(rest: &str) -> Option<BundleEntry> {
+    let (content, _) = rest.split_once(END)?;
+    let original = format!("{BEGIN}{content}{END}\n");
+    if let Ok(der) = CertificateDer::from_pem_slice(original.as_bytes()) {
+        return Some(BundleEntry { der, pem: original });
+    }
+    let content: String = content.split_whitespace().collect();
+    let der =
+        CertificateDer::from_pem_slice(format!("{BEGIN}\n{content}\n{END}\n").as_bytes()).ok()?;
+    Some(BundleEntry { pem: encode(&der), der })
+}
+
+fn encode(der: &[u8]) -> String {
+    // 48 bytes make a line of 64 characters.
+    let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
+    format!("{BEGIN}\n{lines}{END}\n")
+}
