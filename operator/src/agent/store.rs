@@ -191,8 +191,10 @@ async fn ask_for<C>(
 async fn s3_store(store: &S3Store, context: &AgentContext, retries: RetryConfig) -> Opened {
     let region = given(store.region.as_deref()).unwrap_or("us-east-1");
     let endpoint = given(store.endpoint.as_deref()).map(address);
-    let in_path = store.force_path_style.unwrap_or(endpoint.is_some());
     let bucket = store.bucket.trim();
+    // Amazon's wildcard certificate does not match the host name of a bucket with a dot.
+    let needs_path = endpoint.is_none() && bucket.contains('.');
+    let in_path = needs_path || store.force_path_style.unwrap_or(endpoint.is_some());
     let elsewhere = || format!("https://s3.{region}.{}", identity::domain_of(region));
     let is_elsewhere = identity::domain_of(region) != identity::domain_of("us-east-1");
     let endpoint = endpoint.or_else(|| is_elsewhere.then(elsewhere));
@@ -259,14 +261,18 @@ async fn gcs_store(store: &GcsStore, context: &AgentContext, retries: RetryConfi
     let builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(store.bucket.trim())
         .with_http_connector(Given(context.http.clone()))
-        .with_retry(retries);
+        .with_retry(retries.clone());
     let built = if store.service_account_name.is_some() {
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
         let (Some(provider), Ok(token)) = (provider, secret(context, STORE_TOKEN_FILE)) else {
             return Err(StoreFailed::NoIdentity("Google; set workloadIdentityProvider"));
         };
-        let given: GcpCredentialProvider =
-            Arc::new(Exchanged::new(context.http.clone(), provider.of_exchange, token.to_owned()));
+        let given: GcpCredentialProvider = Arc::new(Exchanged::new(
+            context.http.clone(),
+            provider.of_exchange,
+            token.to_owned(),
+            retries,
+        ));
         ask_for(&given).await?;
         builder.with_credentials(given)
     } else {

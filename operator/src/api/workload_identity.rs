@@ -18,8 +18,10 @@ pub(crate) fn google_audiences(provider: &str) -> Option<Audiences> {
     let name = &provider[provider.find("projects/")?..];
     let parts: Vec<&str> = name.split('/').collect();
     match parts[..] {
-        [_, project, _, _, "clusters", _] => {
+        [_, project, _, location, "clusters", cluster] => {
             let pool = format!("{project}.svc.id.goog");
+            // The `selfLink` of a zonal cluster has `zones`, but the token's issuer always has `locations`.
+            let name = format!("projects/{project}/locations/{location}/clusters/{cluster}");
             let cluster = format!("https://container.googleapis.com/v1/{name}");
             let of_exchange = format!("identitynamespace:{pool}:{cluster}");
             Some(Audiences { of_token: pool, of_exchange })
@@ -50,5 +52,16 @@ mod tests {
         let cluster = format!("https://container.googleapis.com/v1/{gke}");
         assert_eq!(found.of_exchange, format!("identitynamespace:shop.svc.id.goog:{cluster}"));
         assert_eq!(google_audiences("projects/shop"), None);
+    }
+
+    #[test]
+    fn the_self_link_of_a_zonal_cluster_names_its_issuer() {
+        let link =
+            "https://container.googleapis.com/v1/projects/shop/zones/europe-west1-b/clusters/prod";
+        let name = "projects/shop/locations/europe-west1-b/clusters/prod";
+        assert_eq!(
+            google_audiences(link).expect("a cluster"),
+            google_audiences(name).expect("a cluster")
+        );
     }
 }

@@ -7,17 +7,20 @@
 use std::{fs, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use http::{Method, Request, header::CONTENT_TYPE};
+use http::{Method, Request, StatusCode, header::CONTENT_TYPE};
 use object_store::{
-    CredentialProvider,
+    CredentialProvider, RetryConfig,
     aws::{AmazonS3Builder, AmazonS3ConfigKey},
     azure::{AzureConfigKey, MicrosoftAzureBuilder},
-    client::HttpClient,
+    client::{HttpClient, HttpErrorKind},
     gcp::GcpCredential,
 };
 use serde::Deserialize;
 use serde_json::json;
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep},
+};
 
 use super::{StoreFailed, secret};
 use crate::agent::AgentContext;
@@ -114,6 +117,7 @@ pub(super) struct Exchanged {
     /// As Google names whom the token is from.
     audience: String,
     token_file: String,
+    retries: RetryConfig,
     latest: Mutex<Option<(Arc<GcpCredential>, Instant)>>,
 }
 
@@ -138,13 +142,47 @@ enum NotExchanged {
     NoAnswer(#[from] object_store::client::HttpError),
     #[error("failed to ask Google for a token")]
     NoRequest(#[from] http::Error),
-    #[error("Google gives no token for this ServiceAccount: {0}")]
-    Refused(String),
+    #[error("Google gives no token for this ServiceAccount: {0} {1}")]
+    Refused(StatusCode, String),
+}
+
+impl NotExchanged {
+    /// Whether another attempt may succeed.
+    fn is_transient(&self) -> bool {
+        match self {
+            Self::NoAnswer(error) => error.kind() != HttpErrorKind::Unknown,
+            Self::Refused(status, _) => {
+                status.is_server_error()
+                    || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(status)
+            }
+            Self::NoToken(..) | Self::NoRequest(_) => false,
+        }
+    }
 }
 
 impl Exchanged {
-    pub(super) fn new(http: HttpClient, audience: String, token_file: String) -> Self {
-        Self { http, audience, token_file, latest: Mutex::new(None) }
+    pub(super) fn new(
+        http: HttpClient,
+        audience: String,
+        token_file: String,
+        retries: RetryConfig,
+    ) -> Self {
+        Self { http, audience, token_file, retries, latest: Mutex::new(None) }
+    }
+
+    /// Retries transient failures for as long as requests to the store are retried.
+    async fn exchange_with_retries(&self) -> Result<(Arc<GcpCredential>, Instant), NotExchanged> {
+        let RetryConfig { backoff, retry_timeout, .. } = &self.retries;
+        let (start, mut delay) = (Instant::now(), backoff.init_backoff);
+        loop {
+            match self.exchange().await {
+                Err(error) if error.is_transient() && start.elapsed() < *retry_timeout => {
+                    sleep(delay).await;
+                    delay = (delay * 2).min(backoff.max_backoff);
+                }
+                result => return result,
+            }
+        }
     }
 
     async fn exchange(&self) -> Result<(Arc<GcpCredential>, Instant), NotExchanged> {
@@ -165,8 +203,7 @@ impl Exchanged {
         let answer = self.http.execute(request.body(asked.to_string().into())?).await?;
         let status = answer.status();
         let answer = answer.into_body().bytes().await?;
-        let told =
-            || NotExchanged::Refused(format!("{status} {}", String::from_utf8_lossy(&answer)));
+        let told = || NotExchanged::Refused(status, String::from_utf8_lossy(&answer).into_owned());
         if !status.is_success() {
             return Err(told());
         }
@@ -189,7 +226,10 @@ impl CredentialProvider for Exchanged {
         {
             return Ok(Arc::clone(token));
         }
-        match self.exchange().await {
+        // While the old token is valid, the next request retries the exchange.
+        let exchanged =
+            if old.is_some() { self.exchange().await } else { self.exchange_with_retries().await };
+        match exchanged {
             Ok(new) => Ok(Arc::clone(&latest.insert(new).0)),
             Err(failed) => match old {
                 Some((token, _)) => Ok(token),

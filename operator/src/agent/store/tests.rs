@@ -133,6 +133,11 @@ async fn the_address_of_a_store_is_read_as_people_write_it() {
         (json!({}), "https://backups.s3.us-east-1.amazonaws.com/a"),
         (json!({"region": "eu-central-1\n"}), "https://backups.s3.eu-central-1.amazonaws.com/a"),
         (json!({"region": "cn-north-1"}), "https://backups.s3.cn-north-1.amazonaws.com.cn/a"),
+        (json!({"bucket": "b.example"}), "https://s3.us-east-1.amazonaws.com/b.example/a"),
+        (
+            json!({"bucket": "b.example", "region": "cn-north-1"}),
+            "https://s3.cn-north-1.amazonaws.com.cn/b.example/a",
+        ),
         (json!({"endpoint": "https://minio:9000/"}), "https://minio:9000/backups/a"),
         (json!({"endpoint": "HTTP://minio:9000 \n"}), "http://minio:9000/backups/a"),
         (json!({"endpoint": "minio:9000"}), "https://minio:9000/backups/a"),

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
-    agent::store::open,
+    agent::{patience::retries, store::open},
     api::Store,
     backend::{SystemClock, TcpDial},
     causes::chain,
@@ -199,7 +199,8 @@ async fn a_token_is_exchanged_again_before_it_ends() {
     let failed = (StatusCode::SERVICE_UNAVAILABLE, "later");
     let [first, second] = OF_GOOGLE.map(|it| (StatusCode::OK, it));
     let (http, heard) = cloud(&[first, failed, second, failed]);
-    let exchanged = Exchanged::new(http, "a".to_owned(), token.display().to_string());
+    let exchanged =
+        Exchanged::new(http, "a".to_owned(), token.display().to_string(), retries(Duration::ZERO));
     let mut given = Vec::new();
     for minutes in [0, 54, 2, 1, 54, 6] {
         tokio::time::advance(Duration::from_secs(60 * minutes)).await;
@@ -208,4 +209,22 @@ async fn a_token_is_exchanged_again_before_it_ends() {
     }
     assert_eq!(given, ["first", "first", "first", "second", "second", "none"]);
     assert_eq!(heard.lock().expect("a list").len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_transient_failures_of_the_token_exchange_are_retried() {
+    let store = json!({"gcs": {
+        "bucket": "b", "serviceAccountName": "backups",
+        "workloadIdentityProvider": "projects/shop/locations/europe-west1/clusters/prod",
+    }});
+    let variables = [(crate::api::STORE_TOKEN_FILE, "TOKEN")];
+    let unavailable = (StatusCode::SERVICE_UNAVAILABLE, "later");
+    let throttled = (StatusCode::TOO_MANY_REQUESTS, "later");
+    let answers = [unavailable, throttled, (StatusCode::OK, OF_GOOGLE[0]), EMPTY];
+    assert_eq!(opened(store.clone(), &variables, &answers).await.0, Ok(()));
+    let (outcome, _) = opened(store.clone(), &variables, &[unavailable]).await;
+    assert!(outcome.is_err_and(|error| error.contains("503")));
+    let (outcome, requests) = opened(store, &variables, &[(StatusCode::BAD_REQUEST, "no")]).await;
+    assert!(outcome.is_err());
+    assert_eq!(requests.len(), 1);
 }
