@@ -11,6 +11,7 @@ use chaos::history::{
 };
 
 fn main() -> ExitCode {
+    operator::broken_pipe::exit_quietly();
     let histories = match export::read(io::stdin().lock()) {
         Ok(histories) => histories,
         Err(error) => {

@@ -42,6 +42,7 @@ struct Arguments {
 
 #[expect(clippy::disallowed_methods, reason = "progress is told in real time")]
 fn main() -> ExitCode {
+    operator::broken_pipe::exit_quietly();
     let arguments = Arguments::parse();
     if usize::from(arguments.sizes) > model::SLOTS || arguments.edits > 7 || arguments.faults > 7 {
         eprintln!("--sizes goes up to {}, --edits and --faults up to 7", model::SLOTS);

@@ -15,6 +15,7 @@ pub mod api;
 pub mod at_once;
 pub mod backend;
 pub mod backup;
+pub mod broken_pipe;
 pub mod causes;
 pub mod client;
 pub mod controller;

@@ -116,6 +116,7 @@ enum LogFormat {
 }
 
 fn main() -> ExitCode {
+    operator::broken_pipe::exit_quietly();
     match Cli::parse().command {
         Command::Crd { name } => print_crds(name.as_deref()),
         Command::Agent(agent) => {

@@ -7,7 +7,7 @@ mod results;
 mod stage;
 
 use std::{
-    io,
+    io::{self, Write},
     num::NonZeroUsize,
     path::{Path, PathBuf},
     process::ExitCode,
@@ -85,6 +85,9 @@ fn run(command: Command) -> Result<(), Error> {
             results.stages.push(stage);
             results.save()
         }
-        Command::Report => Results::load().map(|results| print!("{results}")),
+        Command::Report => match write!(io::stdout(), "{}", Results::load()?) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            written => written.map_err(Error::file(Path::new("standard output"))),
+        },
     }
 }

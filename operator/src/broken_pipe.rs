@@ -1,0 +1,20 @@
+//! Quiet exit when the reader of a program's output has gone, as in `operator crd | head -1`.
+
+/// The exit code that a shell reports for a program that SIGPIPE has ended.
+const EXIT_CODE: i32 = 128 + 13;
+
+/// Makes the process exit quietly where `println!` or `eprintln!` would panic on a closed pipe. Call it first in `main`.
+///
+/// Rust ignores SIGPIPE, and restoring its default action would also end the process when a peer closes a socket. The
+/// standard library reports the failure only as the text of the panic.
+pub fn exit_quietly() {
+    let default_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let text = panic.payload().downcast_ref::<String>();
+        if text.is_some_and(|it| it.starts_with("failed printing to") && it.contains("Broken pipe"))
+        {
+            std::process::exit(EXIT_CODE);
+        }
+        default_hook(panic);
+    }));
+}
