@@ -1,4 +1,4 @@
-# Five members over three zones, each on a node of its own: the loss of a zone and of one more node is survived.
+# Five members over three zones, each on a node of its own: the cluster survives the loss of a zone, or of any two nodes.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:
