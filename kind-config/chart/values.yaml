@@ -6,6 +6,11 @@ image:
 # Names of Secrets for the image's registry: [{name: my-registry}]
 imagePullSecrets: []
 
+# Usually set by a parent chart. Neither applies to the etcd image, which each EtcdCluster names in spec.image.
+global:
+  imageRegistry: "" # replaces the registry of image.repository
+  imagePullSecrets: [] # added to imagePullSecrets: [my-registry] or [{name: my-registry}]
+
 # One acts, the others stand by.
 replicas: 2
 

@@ -17,7 +17,7 @@ const FROM_VALUES: [(&str, &str); 7] = [
 ];
 
 /// Starts of the base's lines for which the chart has a template. What stands further in below them belongs to them.
-const TEMPLATED: [&str; 13] = [
+const TEMPLATED: [&str; 15] = [
     "name: etcd-operator",
     "namespace: ",
     "serviceAccountName: ",
@@ -30,6 +30,8 @@ const TEMPLATED: [&str; 13] = [
     "imagePullPolicy: ",
     "resources: ",
     "- {name: HTTP_ADDRESS, ",
+    "prometheus.io/port: ",
+    "- {name: http, containerPort: ",
     "---",
 ];
 

@@ -20,13 +20,13 @@ spec:
         {{- end }}
       annotations:
         prometheus.io/scrape: "true"
-        prometheus.io/port: "8080"
+        prometheus.io/port: {{ include "etcd-operator.port" . | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       serviceAccountName: {{ include "etcd-operator.account" . }}
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      imagePullSecrets: {{ include "etcd-operator.pullSecrets" . }}
       terminationGracePeriodSeconds: 15
       priorityClassName: {{ toJson .Values.priorityClassName }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
@@ -36,7 +36,7 @@ spec:
       securityContext: {{ toJson .Values.podSecurityContext }}
       containers:
         - name: operator
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "etcd-operator.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [/operator] # also for images without an entry point
           args: [run]
@@ -48,7 +48,7 @@ spec:
             {{- with include "etcd-operator.namespaces" $ | fromJsonArray | join "," }}
             - {name: WATCH_NAMESPACE, value: {{ . | quote }}}
             {{- end }}
-            - {name: AGENT_IMAGE, value: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"}
+            - {name: AGENT_IMAGE, value: {{ include "etcd-operator.image" . | quote }}}
             - {name: AGENT_PULL_POLICY, value: "{{ .Values.image.pullPolicy }}"}
             - {name: HTTP_ADDRESS, value: "{{ .Values.httpAddress }}"}
             - {name: CLUSTER_DOMAIN, value: "{{ .Values.clusterDomain }}"}
@@ -57,7 +57,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
-            - {name: http, containerPort: 8080}
+            - {name: http, containerPort: {{ include "etcd-operator.port" . }}}
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1
