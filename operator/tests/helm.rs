@@ -126,6 +126,72 @@ fn what_platform_teams_set_is_heeded() {
     }
 }
 
+fn pod_template(helm: &str, values: &Value) -> Value {
+    rendered(helm, values).expect("it renders")["Deployment/etcd-operator"]["spec"]["template"]
+        .clone()
+}
+
+#[test]
+fn probes_and_scraping_follow_the_port_of_http_address() {
+    for helm in helms() {
+        for address in ["0.0.0.0:9090", "[::]:9090"] {
+            let pod = pod_template(&helm, &json!({"httpAddress": address}));
+            let ports = &pod["spec"]["containers"][0]["ports"];
+            assert_eq!(*ports, json!([{"name": "http", "containerPort": 9090}]), "{helm}");
+            assert_eq!(pod["metadata"]["annotations"]["prometheus.io/port"], "9090", "{helm}");
+        }
+        for address in ["", "0.0.0.0", "[::]", "[::]:0"] {
+            let error = rendered(&helm, &json!({"httpAddress": address})).expect_err("no port");
+            assert!(error.contains("httpAddress"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn the_global_registry_applies_to_the_operator_and_its_agents() {
+    for helm in helms() {
+        for (registry, repository, expected) in [
+            ("mirror.test", "etcd-operator", "mirror.test/etcd-operator:1"),
+            ("mirror.test", "team/operator", "mirror.test/team/operator:1"),
+            ("mirror.test/", "ghcr.io/team/operator", "mirror.test/team/operator:1"),
+            ("mirror.test/a", "localhost:5000/operator", "mirror.test/a/operator:1"),
+            ("mirror.test/a", "mirror.test/a/operator", "mirror.test/a/operator:1"),
+            ("", "ghcr.io/team/operator", "ghcr.io/team/operator:1"),
+        ] {
+            let image = json!({"repository": repository, "tag": "1"});
+            let values = json!({"global": {"imageRegistry": registry}, "image": image});
+            let container = &pod_template(&helm, &values)["spec"]["containers"][0];
+            assert_eq!(container["image"], expected, "{helm}");
+            let agent = json!({"name": "AGENT_IMAGE", "value": expected});
+            assert!(container["env"].as_array().expect("a list").contains(&agent), "{container}");
+        }
+    }
+}
+
+#[test]
+fn global_pull_secrets_are_added_to_those_of_the_chart() {
+    let values = json!({
+        "global": {"imagePullSecrets": ["a", {"name": "b"}], "ofAnotherChart": true},
+        "imagePullSecrets": [{"name": "a"}, {"name": "c"}],
+    });
+    for helm in helms() {
+        let secrets = |values| pod_template(&helm, values)["spec"]["imagePullSecrets"].clone();
+        assert_eq!(secrets(&values), json!([{"name": "a"}, {"name": "b"}, {"name": "c"}]));
+        assert_eq!(secrets(&json!({"global": null})), json!([]));
+    }
+}
+
+/// Helm 4 applies `crds/` server-side, which conflicts with CRDs that an operator has written.
+#[test]
+fn documented_installs_leave_the_crds_to_the_operator() {
+    let page = read("../docs/operator.md");
+    let installs: Vec<_> = page.lines().filter(|it| it.contains("helm install ")).collect();
+    assert!(!installs.is_empty());
+    for line in installs {
+        assert!(line.contains("--skip-crds"), "{line}");
+    }
+}
+
 #[test]
 fn monitoring_goes_where_it_is_looked_for() {
     let on = json!({"monitoring": {
