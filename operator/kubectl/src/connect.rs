@@ -3,15 +3,25 @@
 //! Owns: which kubeconfig counts, and through which proxy the API server is reached.
 //! Always holds: what kubectl reads past is read past here.
 
-use std::{env, error::Error, path::PathBuf, sync::Arc};
+mod fallback;
+mod proxy;
 
-use hyper_util::client::proxy::matcher::Matcher;
+use std::{
+    env,
+    error::Error,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
 use kube::{
     Api, Config,
     client::ClientBuilder,
-    config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
+    config::{Cluster, Context, KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
 use operator::{Backend, causes::chain, client, server_clock::ServerClock};
+use tokio::time::timeout;
+use tower::{BoxError, util::MapFutureLayer};
 
 use crate::{Failed, Session, forward::Forward};
 
@@ -26,18 +36,40 @@ pub struct Place {
     pub kubeconfig: Option<PathBuf>,
     /// DNS domain of the Kubernetes cluster.
     pub cluster_domain: String,
+    /// The Kubernetes user to impersonate.
+    pub impersonate: Option<String>,
+    /// The Kubernetes groups to impersonate.
+    pub impersonate_groups: Vec<String>,
+    /// How long to wait for the API server to respond to one request; no limit when left out.
+    pub request_timeout: Option<Duration>,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("the API server did not respond within {0:?}; check it, or raise --request-timeout")]
+struct RequestTimedOut(Duration);
 
 /// Connects as the user of the kubeconfig, or of the pod that this runs in.
 ///
 /// # Errors
 /// When there is neither, or it cannot be read.
-pub async fn connect(place: Place) -> Result<Session, Failed> {
-    let config = config(&place).await.map_err(|failure| unknown(&*failure))?;
+pub async fn connect(mut place: Place) -> Result<Session, Failed> {
+    // kubectl treats an empty value as unset.
+    for value in [&mut place.namespace, &mut place.context, &mut place.impersonate] {
+        value.take_if(|it| it.is_empty());
+    }
+    let mut config = config(&place).await?;
+    impersonate(&mut config, &place)?;
+    if config.default_namespace.is_empty() {
+        "default".clone_into(&mut config.default_namespace);
+    }
     let namespace = place.namespace.unwrap_or_else(|| config.default_namespace.clone());
     let clock = ServerClock::default();
     let kube = ClientBuilder::try_from(config).map_err(|failure| unknown(&failure))?;
-    let kube = kube.with_layer(&client::listening(&clock)).build();
+    let limit = place.request_timeout;
+    let kube = kube
+        .with_layer(&MapFutureLayer::new(move |response| with_timeout(limit, response)))
+        .with_layer(&client::listening(&clock))
+        .build();
     let members = Forward::new(Api::namespaced(kube.clone(), &namespace));
     let backend = Backend { kube, etcd: Arc::new(members), clock: Arc::new(clock) };
     Ok(Session { backend, domain: place.cluster_domain, namespace, context: place.context })
@@ -48,25 +80,69 @@ fn unknown(failure: &(dyn Error + 'static)) -> Failed {
     Failed::Refused(format!("failed to find a cluster: {why}; set KUBECONFIG or --kubeconfig"))
 }
 
-async fn config(place: &Place) -> Result<Config, Box<dyn Error>> {
-    let Some(read) = kubeconfig(place.kubeconfig.as_ref())? else {
-        return Ok(Config::incluster()?);
+/// Limits the wait for the response headers, so that watches and forwarded ports stay open.
+async fn with_timeout<T>(
+    limit: Option<Duration>,
+    response: impl Future<Output = Result<T, BoxError>>,
+) -> Result<T, BoxError> {
+    let Some(limit) = limit else { return response.await };
+    timeout(limit, response).await.map_err(|_| RequestTimedOut(limit))?
+}
+
+/// Applies `--as` and `--as-group`, which override the kubeconfig's `as` and `as-groups`.
+fn impersonate(config: &mut Config, place: &Place) -> Result<(), Failed> {
+    let user = &mut config.auth_info;
+    if place.impersonate.is_some() {
+        user.impersonate.clone_from(&place.impersonate);
+    }
+    if place.impersonate_groups.is_empty() {
+        return Ok(());
+    }
+    if user.impersonate.is_none() {
+        let why = "--as-group needs a Kubernetes user: add --as, or --kube-as after `shell`";
+        return Err(Failed::Refused(why.to_owned()));
+    }
+    user.impersonate_groups = Some(place.impersonate_groups.clone());
+    Ok(())
+}
+
+async fn config(place: &Place) -> Result<Config, Failed> {
+    let Some(read) = kubeconfig(place.kubeconfig.as_ref()).map_err(|it| unknown(&it))? else {
+        return Config::incluster().map_err(|it| unknown(&it));
     };
     let options = KubeConfigOptions { context: place.context.clone(), ..Default::default() };
-    let own_proxy = own_proxy(&read, place.context.as_deref());
-    let mut config = Config::from_custom_kubeconfig(read, &options).await?;
-    if own_proxy.is_none() {
-        // The library asks whether the proxy itself is to be reached without one.
-        let proxy = Matcher::from_env().intercept(&config.cluster_url);
-        config.proxy_url = proxy.map(|it| it.uri().clone());
-    }
+    let loaded = Config::from_custom_kubeconfig(read.clone(), &options).await;
+    let entries = selected(&read, place.context.as_deref());
+    let mut config = match (loaded, entries) {
+        (
+            Err(KubeconfigError::ParseNoProxy(_) | KubeconfigError::ParseProxyUrl(_)),
+            Some((context, cluster)),
+        ) => fallback::config_without_proxy(&read, context, cluster).map_err(|it| unknown(&it))?,
+        (loaded, _) => loaded.map_err(|it| unknown(&it))?,
+    };
+    let own_proxy = entries.and_then(|(_, it)| it.proxy_url.clone()).filter(|it| !it.is_empty());
+    // kube matches NO_PROXY against the proxy instead of the server, so its choice is replaced.
+    set_proxy(&mut config, own_proxy).map_err(|it| Failed::Refused(it.to_string()))?;
     Ok(config)
+}
+
+fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy::InvalidProxy> {
+    let server = &config.cluster_url;
+    let selected = own_proxy.or_else(|| {
+        let (scheme, host) = (server.scheme_str()?, server.host()?);
+        proxy::from_environment(scheme, host, server.port_u16(), |name| env::var(name).ok())
+    });
+    config.proxy_url = match selected {
+        Some(url) => Some(proxy::normalize(&url)?.parse().map_err(|_| proxy::InvalidProxy)?),
+        None => None,
+    };
+    Ok(())
 }
 
 /// The file that was named; else those of KUBECONFIG that are there, or the one at home. None where there is none.
 fn kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
     if let Some(file) = named {
-        return Kubeconfig::read_from(file).map(Some);
+        return read_kubeconfig(file).map(Some);
     }
     let listed = env::var_os("KUBECONFIG").filter(|it| !it.is_empty());
     let files: Vec<PathBuf> = match &listed {
@@ -75,7 +151,7 @@ fn kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigE
     };
     let mut read = None;
     for file in files.iter().filter(|file| file.exists()) {
-        let next = Kubeconfig::read_from(file)?;
+        let next = read_kubeconfig(file)?;
         read = Some(match read {
             None => next,
             Some(before) => Kubeconfig::merge(before, next)?,
@@ -84,10 +160,19 @@ fn kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigE
     Ok(read)
 }
 
-/// The proxy that the kubeconfig has for the cluster itself.
-fn own_proxy(read: &Kubeconfig, context: Option<&str>) -> Option<String> {
+/// Reads one file. As in client-go, an empty value is unset, so that a later file can supply it.
+fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
+    let mut read = Kubeconfig::read_from(file)?;
+    for value in [&mut read.current_context, &mut read.kind, &mut read.api_version] {
+        value.take_if(|it| it.is_empty());
+    }
+    Ok(read)
+}
+
+/// The named or current context, and its cluster.
+fn selected<'a>(read: &'a Kubeconfig, context: Option<&str>) -> Option<(&'a Context, &'a Cluster)> {
     let context = context.or(read.current_context.as_deref())?;
     let context = read.contexts.iter().find(|it| it.name == context)?.context.as_ref()?;
     let cluster = read.clusters.iter().find(|it| it.name == context.cluster)?;
-    cluster.cluster.as_ref()?.proxy_url.clone().filter(|it| !it.is_empty())
+    Some((context, cluster.cluster.as_ref()?))
 }

@@ -2,9 +2,10 @@
 //!
 //! Owns: commands, flags and their help.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Arg, Args, Parser, Subcommand, ValueEnum};
+use jiff::SignedDuration;
 use kubectl_etcd::connect;
 use operator::identity::DEFAULT_DOMAIN;
 
@@ -31,6 +32,30 @@ fn bare_name(typed: &str) -> Result<String, String> {
     }
 }
 
+/// A time limit; `None` means no limit.
+#[derive(Clone, Copy)]
+pub(crate) struct Timeout(pub(crate) Option<Duration>);
+
+#[derive(Debug, thiserror::Error)]
+#[error("expected seconds or a duration such as 30s, 2m or 1h; 0 means no limit")]
+struct InvalidTimeout;
+
+/// Parses a timeout as kubectl parses `--request-timeout`.
+fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
+    let with_unit = || Duration::try_from(typed.parse::<SignedDuration>().ok()?).ok();
+    let limit = typed.parse().ok().map(Duration::from_secs).or_else(with_unit);
+    Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
+}
+
+/// After `shell`, `--as` names an etcd user. This argument has the ID of the global `--as`, so clap uses it instead of
+/// that flag there, and stores its value in [`Place`].
+fn impersonate_in_shell() -> Arg {
+    Arg::new("impersonate")
+        .long("kube-as")
+        .value_name("USER")
+        .help("Kubernetes user to impersonate")
+}
+
 /// Etcd clusters on Kubernetes: what is wrong with them, and what to do.
 ///
 /// It does what you may do yourself with kubectl, and nothing else.
@@ -54,6 +79,15 @@ pub(crate) struct Place {
     /// The kubeconfig; KUBECONFIG or ~/.kube/config when left out.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
+    /// Kubernetes user to impersonate. After `shell`, write --kube-as.
+    #[arg(long = "as", global = true, value_name = "USER")]
+    pub(crate) impersonate: Option<String>,
+    /// Kubernetes group to impersonate; can be repeated.
+    #[arg(long = "as-group", global = true, value_name = "GROUP")]
+    pub(crate) impersonate_groups: Vec<String>,
+    /// How long to wait for the API server to respond to one request, such as 30s; no limit by default.
+    #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout)]
+    pub(crate) request_timeout: Option<Timeout>,
     /// DNS domain of the Kubernetes cluster.
     #[arg(long, global = true, env = "CLUSTER_DOMAIN", default_value = DEFAULT_DOMAIN, hide = true)]
     pub(crate) cluster_domain: String,
@@ -61,8 +95,15 @@ pub(crate) struct Place {
 
 impl From<Place> for connect::Place {
     fn from(typed: Place) -> Self {
-        let Place { namespace, context, kubeconfig, cluster_domain } = typed;
-        Self { namespace, context, kubeconfig, cluster_domain }
+        Self {
+            namespace: typed.namespace,
+            context: typed.context,
+            kubeconfig: typed.kubeconfig,
+            cluster_domain: typed.cluster_domain,
+            impersonate: typed.impersonate,
+            impersonate_groups: typed.impersonate_groups,
+            request_timeout: typed.request_timeout.and_then(|it| it.0),
+        }
     }
 }
 
@@ -95,12 +136,13 @@ pub(crate) enum Command {
         word: Option<String>,
     },
     /// A shell in which etcdctl reaches the cluster, or one command: kubectl etcd shell demo -- etcdctl get / --prefix
+    #[command(arg = impersonate_in_shell())]
     Shell {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
         /// Log in as this EtcdUser, or as root; by default with the certificate that applications share.
-        #[arg(long = "as", value_name = "USER")]
+        #[arg(long = "etcd-user", visible_alias = "as", value_name = "USER")]
         user: Option<String>,
         /// Reach this member alone: its name or number.
         #[arg(long, short)]
@@ -176,4 +218,33 @@ pub(crate) enum Command {
         /// The reason of a condition, or the name of an alert.
         reason: String,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The Kubernetes user and the etcd user of a `shell` command line.
+    fn users(line: &str) -> [String; 2] {
+        let cli = Cli::try_parse_from(line.split(' ')).unwrap();
+        let Command::Shell { user, .. } = cli.command else { panic!("not a shell: {line}") };
+        [cli.place.impersonate, user].map(Option::unwrap_or_default)
+    }
+
+    #[test]
+    fn as_after_shell_still_names_the_etcd_user() {
+        assert_eq!(users("etcd shell demo --as root"), ["", "root"]);
+        assert_eq!(users("etcd --as admin shell demo"), ["admin", ""]);
+        assert_eq!(users("etcd --as admin shell demo --as root"), ["admin", "root"]);
+        assert_eq!(users("etcd shell demo --kube-as admin --etcd-user root"), ["admin", "root"]);
+    }
+
+    #[test]
+    fn timeouts_are_parsed_as_by_kubectl() {
+        for (typed, millis) in [("5", 5000), ("1m30s", 90_000), ("1.5s", 1500), ("200ms", 200)] {
+            assert_eq!(parse_timeout(typed).unwrap().0, Some(Duration::from_millis(millis)));
+        }
+        assert!(["0", "0s"].iter().all(|typed| parse_timeout(typed).unwrap().0.is_none()));
+        assert!(["", "soon", "-1s"].iter().all(|typed| parse_timeout(typed).is_err()));
+    }
 }
