@@ -117,8 +117,8 @@ pub(crate) enum Command {
         /// Clusters of all namespaces.
         #[arg(long, short = 'A', conflicts_with_all = ["name", "namespace"])]
         all_namespaces: bool,
-        /// Print JSON: the status, and each member's own answer.
-        #[arg(long, short, value_enum, requires = "name")]
+        /// Print JSON: the status and, for a named cluster, each member's own answer.
+        #[arg(long, short, value_enum)]
         output: Option<Output>,
     },
     /// Its members: role, health, version, size and node.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
 use operator::{EtcdCluster, api::DEGRADED, identity::CLUSTER_UID};
+use serde_json::json;
 
 use crate::{Failed, MEMBERS, Session, asking, status::attention, table::table};
 
@@ -15,6 +16,32 @@ use crate::{Failed, MEMBERS, Session, asking, status::attention, table::table};
 /// # Errors
 /// When Kubernetes does not list them.
 pub async fn list(session: &Session, everywhere: bool) -> Result<String, Failed> {
+    let found = clusters(session, everywhere).await?;
+    if found.is_empty() {
+        let place = if everywhere { String::new() } else { format!(" in {}", session.namespace) };
+        return Ok(format!("there is no EtcdCluster{place}\n"));
+    }
+    let ready = ready_pods(session, everywhere).await;
+    let mut rows: Vec<_> = found.iter().map(|it| row(it, ready.as_ref())).collect();
+    rows.sort();
+    let rows: Vec<_> = rows.into_iter().map(|(_, cells)| cells).collect();
+    Ok(table(["NAMESPACE", "NAME", "PHASE", "READY", "VERSION", "HEALTH", "MESSAGE"], &rows))
+}
+
+/// The same clusters as JSON: `items` has the namespace, name and status of each.
+///
+/// # Errors
+/// See [`list`].
+pub async fn list_as_json(session: &Session, everywhere: bool) -> Result<String, Failed> {
+    let found = clusters(session, everywhere).await?;
+    let items: Vec<_> = found
+        .iter()
+        .map(|it| json!({"namespace": it.namespace(), "name": it.name_any(), "status": it.status}))
+        .collect();
+    Ok(format!("{:#}\n", json!({"items": items})))
+}
+
+async fn clusters(session: &Session, everywhere: bool) -> Result<Vec<EtcdCluster>, Failed> {
     let clusters: Api<EtcdCluster> = match everywhere {
         true => Api::all(session.backend.kube.clone()),
         false => Api::namespaced(session.backend.kube.clone(), &session.namespace),
@@ -26,15 +53,7 @@ pub async fn list(session: &Session, everywhere: bool) -> Result<String, Failed>
         }
         found => found.map_err(asking("list EtcdClusters"))?,
     };
-    if found.items.is_empty() {
-        let place = if everywhere { String::new() } else { format!(" in {}", session.namespace) };
-        return Ok(format!("there is no EtcdCluster{place}\n"));
-    }
-    let ready = ready_pods(session, everywhere).await;
-    let mut rows: Vec<_> = found.items.iter().map(|it| row(it, ready.as_ref())).collect();
-    rows.sort();
-    let rows: Vec<_> = rows.into_iter().map(|(_, cells)| cells).collect();
-    Ok(table(["NAMESPACE", "NAME", "PHASE", "READY", "VERSION", "HEALTH", "MESSAGE"], &rows))
+    Ok(found.items)
 }
 
 /// Members whose pods are ready, by the UID of their cluster. None for who may not read pods.

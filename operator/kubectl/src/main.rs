@@ -43,6 +43,9 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
     }
     let session = &connect(cli.place.into()).await?;
     let text = match cli.command {
+        Command::Status { name: None, all_namespaces, output: Some(_) } => {
+            list::list_as_json(session, all_namespaces).await?
+        }
         Command::Status { name: None, all_namespaces, .. } => {
             list::list(session, all_namespaces).await?
         }
