@@ -6,9 +6,18 @@
 
 use std::fmt::Write;
 
-use operator::api::EtcdClusterStatus;
+use operator::{
+    api::EtcdClusterStatus,
+    identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
+};
 
-use crate::{Failed, Session};
+use crate::{
+    Failed, Session,
+    restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
+};
+
+/// Approvals that cannot lose writes. All others need confirmation.
+const LOSSLESS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
 /// A word that the operator waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,23 +62,49 @@ fn offer(command: &str, says: &str) -> Option<Offer> {
     })
 }
 
-/// Gives the word, or lists those that are waited for.
+/// Calls [`approve_with_confirmation`] for a caller that has already confirmed.
 ///
 /// # Errors
-/// When it is not waited for, or cannot be written.
+/// See [`approve_with_confirmation`].
 pub async fn approve(session: &Session, name: &str, word: Option<&str>) -> Result<String, Failed> {
+    approve_with_confirmation(session, name, word, |_| true, |_| {}).await
+}
+
+/// Writes an approval, or lists the approvals that the operator waits for. Calls `is_sure` before one that can lose
+/// writes. For a restore, also waits for the operator's verdict.
+///
+/// # Errors
+/// When the operator does not wait for the approval, the user does not confirm, the annotation cannot be written, or
+/// the operator does not accept a restore.
+pub async fn approve_with_confirmation(
+    session: &Session,
+    name: &str,
+    word: Option<&str>,
+    is_sure: impl FnOnce(&str) -> bool,
+    mut progress: impl FnMut(&str),
+) -> Result<String, Failed> {
     let cluster = session.cluster(name).await?;
-    let offers = offers(&cluster.status.unwrap_or_default());
+    let offers = offers(&cluster.status.clone().unwrap_or_default());
     let Some(word) = word else { return Ok(listed(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == word) else {
         let listed = listed(session, name, &offers);
         return Err(Failed::Refused(format!("{name} does not wait for {word}: {listed}")));
     };
+    let (namespace, details) = (&session.namespace, &offer.says);
+    let question = format!("{details}\nApproving {word} for {name} in {namespace} can lose writes");
+    if !LOSSLESS.contains(&offer.annotation.as_str()) && !is_sure(&question) {
+        let why = format!("{word} was not approved; confirm at the prompt, or pass --yes");
+        return Err(Failed::Refused(why));
+    }
     // The one command that is not the same at any time.
     let now = offer.value.starts_with("$(date");
     let now = now.then(|| session.backend.clock.now().strftime("%FT%TZ").to_string());
     let value = now.as_ref().unwrap_or(&offer.value);
-    session.annotate(name, &offer.annotation, Some(value)).await?;
+    if offer.annotation == RESTORE_ANNOTATION {
+        submit_and_wait(session, &cluster, value, Some(DEFAULT_TIMEOUT), &mut progress).await?;
+    } else {
+        session.annotate(name, &offer.annotation, Some(value)).await?;
+    }
     let status = session.command("status", name);
     Ok(format!("{word} is approved for {name}. {status} says how it goes on\n"))
 }

@@ -86,7 +86,7 @@ async fn follow(
 }
 
 /// Whether trying again cannot help.
-fn is_refusal(failure: &watcher::Error) -> bool {
+pub(crate) fn is_refusal(failure: &watcher::Error) -> bool {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match failure {
         WatchError(answer) => [403, 404].contains(&answer.code),

@@ -134,6 +134,9 @@ pub(crate) enum Command {
         name: String,
         /// What to approve, such as recover-quorum.
         word: Option<String>,
+        /// Do not ask for confirmation before an action that can lose writes.
+        #[arg(long, short)]
+        yes: bool,
     },
     /// A shell in which etcdctl reaches the cluster, or one command: kubectl etcd shell demo -- etcdctl get / --prefix
     #[command(arg = impersonate_in_shell())]
@@ -157,16 +160,19 @@ pub(crate) enum Command {
         #[arg(value_parser = bare_name)]
         name: String,
     },
-    /// Put a backup in place of what a cluster has.
+    /// Restore a backup in place, and wait until the operator accepts or rejects the request.
     Restore {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
-        /// Name of the EtcdBackup; or @REVISION or @TIME, where every write is stored.
+        /// Name of an EtcdBackup, or @latest; with continuous backup also @REVISION or @TIME.
         backup: String,
         /// Do not ask.
         #[arg(long, short)]
         yes: bool,
+        /// How long to wait for the operator; 10m by default, 0 for no limit. The request stays in place afterwards.
+        #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+        timeout: Option<Timeout>,
     },
     /// Restart one member, or all of them one at a time.
     Restart {

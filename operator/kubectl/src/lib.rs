@@ -19,7 +19,7 @@ pub mod shell;
 pub mod status;
 mod table;
 
-use std::io;
+use std::io::{self, Write};
 
 use k8s_openapi::{
     NamespaceResourceScope,
@@ -75,6 +75,11 @@ pub(crate) fn asking(what: impl Into<String>) -> impl FnOnce(kube::Error) -> Fai
 /// The same for this machine.
 pub(crate) fn here(what: impl Into<String>) -> impl FnOnce(io::Error) -> Failed {
     move |source| Failed::Here { what: what.into(), source }
+}
+
+/// Writes a line to stderr. Unlike `eprintln!`, it does not panic if the reader has closed the pipe.
+pub fn print_to_stderr(line: &str) {
+    let _ = writeln!(io::stderr(), "{line}");
 }
 
 /// The clusters of one namespace, with the rights of one user.

@@ -12,9 +12,12 @@ use std::{
 
 use clap::Parser;
 use kubectl_etcd::{
-    Failed, Session, approve, backup,
+    Failed, Session,
+    approve::approve_with_confirmation,
+    backup,
     connect::connect,
-    hands_off, list, manual, members, report, restore,
+    hands_off, list, manual, members, print_to_stderr, report,
+    restore::{DEFAULT_TIMEOUT, restore_with_timeout},
     shell::{Way, shell},
     status,
 };
@@ -31,7 +34,7 @@ async fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(failure) => {
-            eprintln!("error: {}", chain(&failure));
+            print_to_stderr(&format!("error: {}", chain(&failure)));
             ExitCode::FAILURE
         }
     }
@@ -54,11 +57,14 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
         }
         Command::Status { name: Some(name), .. } => status::one(session, &name).await?,
         Command::Members { name } => members::members(session, &name).await?,
-        Command::Approve { name, word } => {
-            approve::approve(session, &name, word.as_deref()).await?
+        Command::Approve { name, word, yes } => {
+            let (word, confirm) = (word.as_deref(), |what: &str| yes || is_sure(what));
+            approve_with_confirmation(session, &name, word, confirm, print_to_stderr).await?
         }
-        Command::Restore { name, backup, yes } => {
-            restore::restore(session, &name, &backup, |what| yes || is_sure(what)).await?
+        Command::Restore { name, backup, yes, timeout } => {
+            let confirm = |what: &str| yes || is_sure(what);
+            let timeout = timeout.map_or(Some(DEFAULT_TIMEOUT), |it| it.0);
+            restore_with_timeout(session, &name, &backup, confirm, timeout, print_to_stderr).await?
         }
         Command::Restart { name, member } => {
             hands_off::restart(session, &name, member.as_deref()).await?
@@ -90,10 +96,12 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
 /// Asks at a terminal. Nobody answers for a script.
 fn is_sure(what: &str) -> bool {
     if !io::stdin().is_terminal() {
-        eprintln!("{what}");
+        print_to_stderr(what);
         return false;
     }
-    eprint!("{what}. Go on? [y/N] ");
+    if write!(io::stderr(), "{what}. Go on? [y/N] ").is_err() {
+        return false;
+    }
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     read.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str())

@@ -3,28 +3,56 @@
 //! Owns: what is made sure of before the operator is asked for it.
 //! Always holds: the annotation names the cluster as it is now, so it counts once.
 
+pub(crate) mod request;
+mod verdict;
+
+use std::time::Duration;
+
 use operator::{
     EtcdCluster,
     agent::WANTS_IDENTITY,
     api::{BackupPhase, EtcdBackup},
-    identity::RESTORE_ANNOTATION,
     moment::{Moment, NoMoment},
 };
 
 use crate::{Failed, Session, asking};
 
-/// Asks the operator to go back to a backup, or, behind an `@`, to a moment.
+/// How long a restore waits for the operator's verdict by default. The operator backs up the current data first.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// The target that stands for the highest revision in the backup store.
+const LATEST: &str = "@latest";
+
+/// Calls [`restore_with_timeout`] with [`DEFAULT_TIMEOUT`] and without progress messages.
 ///
 /// # Errors
-/// When there is no such backup, or the cluster has never begun.
+/// See [`restore_with_timeout`].
 pub async fn restore(
     session: &Session,
     name: &str,
     backup: &str,
     is_sure: impl FnOnce(&str) -> bool,
 ) -> Result<String, Failed> {
+    restore_with_timeout(session, name, backup, is_sure, Some(DEFAULT_TIMEOUT), |_| {}).await
+}
+
+/// Requests an in-place restore to an EtcdBackup, `@REVISION`, `@TIME` or `@latest`, and waits until the operator
+/// accepts it.
+///
+/// # Errors
+/// When the target cannot be restored, the user does not confirm, another restore is running, or the operator rejects
+/// the request, which is then withdrawn. After a timeout the request stays in place.
+pub async fn restore_with_timeout(
+    session: &Session,
+    name: &str,
+    backup: &str,
+    is_sure: impl FnOnce(&str) -> bool,
+    timeout: Option<Duration>,
+    mut progress: impl FnMut(&str),
+) -> Result<String, Failed> {
     let cluster = session.cluster(name).await?;
     let to = match backup.strip_prefix('@') {
+        Some(_) if backup == LATEST => to_latest(&cluster)?,
         Some(moment) => to_moment(&cluster, moment)?,
         None => to_backup(session, &cluster, backup).await?,
     };
@@ -32,7 +60,7 @@ pub async fn restore(
         let resume = session.command("resume", name);
         return Err(Failed::Refused(format!("{name} is paused: {resume} first")));
     }
-    let id = cluster.status.and_then(|it| it.cluster_id).ok_or_else(|| {
+    let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         Failed::Refused(format!(
             "{name} has never begun: name the backup in spec.bootstrap.restore.backupRef"
         ))
@@ -44,25 +72,40 @@ pub async fn restore(
     if !is_sure(&question) {
         return Err(Failed::Refused("nothing is changed; --yes answers for you".to_owned()));
     }
-    session.annotate(name, RESTORE_ANNOTATION, Some(&format!("{id}/{backup}"))).await?;
+    let value = format!("{id}/{backup}");
+    request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
     let status = session.command("status", name);
     Ok(format!(
-        "{name} goes back. {status} says how far it is; the backup that is made now undoes it in the same way\n"
+        "the operator accepted the restore of {name}. {status} shows its progress; to undo it, restore the backup that the operator made first\n"
     ))
+}
+
+fn to_latest(cluster: &EtcdCluster) -> Result<String, Failed> {
+    if cluster.spec.backup.is_none() {
+        let why = "@latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
+        return Err(Failed::Refused(why.to_owned()));
+    }
+    check_decryption_key(cluster)?;
+    Ok(" goes back to the highest revision in the backup store".to_owned())
+}
+
+fn check_decryption_key(cluster: &EtcdCluster) -> Result<(), Failed> {
+    let options = cluster.spec.backup.as_ref();
+    if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
+        let why = format!("what is stored {WANTS_IDENTITY} spec.backup.identitySecretRef");
+        return Err(Failed::Refused(why));
+    }
+    Ok(())
 }
 
 fn to_moment(cluster: &EtcdCluster, moment: &str) -> Result<String, Failed> {
     let moment: Moment = moment.parse().map_err(|it: NoMoment| Failed::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
-        let why = "only some moments are in the store, since spec.backup.continuous is not set: name an EtcdBackup";
+        let why = "only some moments are in the store, since spec.backup.continuous is not set: name an EtcdBackup or @latest";
         return Err(Failed::Refused(why.to_owned()));
     }
-    let options = cluster.spec.backup.as_ref();
-    if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
-        let why = format!("what is stored {WANTS_IDENTITY} spec.backup.identitySecretRef");
-        return Err(Failed::Refused(why));
-    }
+    check_decryption_key(cluster)?;
     Ok(match moment {
         Moment::Revision(revision) => format!(" goes back to revision {revision}"),
         Moment::Time(time) => format!(" goes back to {time}"),

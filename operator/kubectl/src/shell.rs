@@ -19,7 +19,7 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
-use crate::{Failed, Session, asking, here};
+use crate::{Failed, Session, asking, here, print_to_stderr};
 
 /// How the shell comes to the cluster.
 #[derive(Clone, Debug, Default)]
@@ -63,10 +63,10 @@ pub async fn shell(
     }
     if command.is_empty() {
         keeps_variables(&own_shell, &endpoints).await?;
-        eprintln!(
+        print_to_stderr(&format!(
             "etcdctl reaches {name} in {} until you leave this shell: etcdctl endpoint status -w table",
             session.namespace
-        );
+        ));
     }
     let what = match program.as_str() {
         "etcdctl" => "run etcdctl: it comes with each release of etcd, https://github.com/etcd-io/etcd/releases".to_owned(),

@@ -47,7 +47,7 @@ async fn forward(listener: TcpListener, to: Forward, pod: String) {
             match to.to_pod(&pod, CLIENT_PORT).await {
                 // Whoever ends first ends both.
                 Ok(mut there) => drop(copy_bidirectional(&mut here, &mut there).await),
-                Err(failure) => eprintln!("{failure}"),
+                Err(failure) => crate::print_to_stderr(&failure.to_string()),
             }
         });
     }

@@ -1,0 +1,214 @@
+//! Submits a restore request and waits for the operator's verdict.
+//!
+//! Invariant: every write has the `resourceVersion` that was last watched as its precondition. The plugin therefore
+//! never removes the annotation after the status has reported a running restore, and watch events that follow a write
+//! are never older than it.
+
+use std::time::Duration;
+
+use futures::{StreamExt, stream::BoxStream};
+use kube::{
+    Api, ResourceExt,
+    api::Patch,
+    runtime::{
+        WatchStreamExt,
+        watcher::{self, watch_object},
+    },
+};
+use operator::{EtcdCluster, causes::chain, identity::RESTORE_ANNOTATION};
+use serde_json::json;
+use tokio::time::{Instant, timeout_at};
+
+use super::verdict::{Verdict, is_restoring, verdict};
+use crate::{Failed, Session, backup::is_refusal, written_here};
+
+/// Why a request was not accepted, and what state it is left in.
+#[derive(Debug, thiserror::Error)]
+enum RequestError {
+    #[error("a restore is already running, so no new one was requested; wait until it ends")]
+    AlreadyRunning,
+    #[error("the cluster ID has changed, so no restore was requested; check the cluster first")]
+    ClusterReplaced,
+    #[error("the EtcdCluster was deleted")]
+    Deleted,
+    #[error(
+        "no restore was requested: the status still reports an earlier request that has been withdrawn; check that the operator runs, and try again"
+    )]
+    StaleVerdict,
+    #[error("no restore was requested")]
+    NotSubmitted(#[source] WaitError),
+    #[error("the operator rejected the restore: {0}\nThe request was withdrawn")]
+    Rejected(String),
+    #[error("another client removed or replaced the restore request; check the cluster's status")]
+    Superseded,
+    #[error(
+        "{}\nThe request is still in place, and the restore may start later. To withdraw it: {withdraw}",
+        chain(cause)
+    )]
+    StillInPlace { cause: WaitError, withdraw: String },
+    #[error(
+        "{}\nThe request may have been stored, and the restore may start later. To withdraw it: {withdraw}",
+        chain(cause)
+    )]
+    MaybeInPlace { cause: WaitError, withdraw: String },
+}
+
+#[derive(Debug, thiserror::Error)]
+enum WaitError {
+    #[error("timed out waiting for the operator")]
+    TimedOut,
+    #[error("failed to watch the EtcdCluster")]
+    Watch(#[source] Box<watcher::Error>),
+    #[error("failed to annotate the EtcdCluster")]
+    Annotate(#[source] Box<kube::Error>),
+}
+
+/// Sets the restore annotation to `value`, and returns once the operator has accepted it.
+///
+/// `cluster` is the state for which the user confirmed the restore.
+pub(crate) async fn submit_and_wait(
+    session: &Session,
+    cluster: &EtcdCluster,
+    value: &str,
+    timeout: Option<Duration>,
+    progress: &mut impl FnMut(&str),
+) -> Result<(), Failed> {
+    let (api, name) = (session.api::<EtcdCluster>(), cluster.name_any());
+    let context = session.context.as_ref().map(|it| format!(" --context {it}")).unwrap_or_default();
+    let namespace = &session.namespace;
+    let mut request = Request {
+        changes: watch_object(api.clone(), &name).default_backoff().boxed(),
+        api,
+        uid: cluster.uid(),
+        cluster_id: cluster.status.clone().and_then(|it| it.cluster_id).unwrap_or_default(),
+        value,
+        deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
+        withdraw: format!(
+            "`kubectl annotate etcdcluster {name} -n {namespace}{context} {RESTORE_ANNOTATION}-`"
+        ),
+    };
+    let failed = |error: RequestError| Failed::Refused(chain(&error));
+    request.submit().await.map_err(failed)?;
+    progress("restore requested; waiting for the operator. Ctrl-C does not withdraw the request");
+    request.await_verdict(progress).await.map_err(failed)
+}
+
+struct Request<'a> {
+    api: Api<EtcdCluster>,
+    changes: BoxStream<'static, Result<Option<EtcdCluster>, watcher::Error>>,
+    uid: Option<String>,
+    cluster_id: String,
+    value: &'a str,
+    deadline: Option<Instant>,
+    /// The command that removes the annotation.
+    withdraw: String,
+}
+
+impl Request<'_> {
+    /// Withdraws any earlier request, waits until its verdict is gone from the status, and writes the new one.
+    async fn submit(&mut self) -> Result<(), RequestError> {
+        let mut awaits_cleanup = false;
+        loop {
+            let cluster = match self.next_state().await {
+                Err(WaitError::TimedOut) if awaits_cleanup => Err(RequestError::StaleVerdict),
+                state => state.map_err(RequestError::NotSubmitted),
+            };
+            let cluster = cluster?.ok_or(RequestError::Deleted)?;
+            let status = cluster.status.clone().unwrap_or_default();
+            if is_restoring(&status) {
+                return Err(RequestError::AlreadyRunning);
+            }
+            if status.cluster_id.as_ref() != Some(&self.cluster_id) {
+                return Err(RequestError::ClusterReplaced);
+            }
+            let has_request = cluster.annotations().contains_key(RESTORE_ANNOTATION);
+            awaits_cleanup = !has_request && verdict(&status, &self.cluster_id) != Verdict::Absent;
+            if has_request {
+                self.annotate(&cluster, None).await.map_err(RequestError::NotSubmitted)?;
+            } else if !awaits_cleanup {
+                let written = self.annotate(&cluster, Some(self.value)).await;
+                if written.map_err(|cause| self.submit_failed(cause))? {
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    async fn await_verdict(&mut self, progress: &mut impl FnMut(&str)) -> Result<(), RequestError> {
+        let mut last_message = String::new();
+        loop {
+            let cluster = self.next_state().await.map_err(|cause| self.still_in_place(cause))?;
+            let cluster = cluster.ok_or(RequestError::Deleted)?;
+            let status = cluster.status.clone().unwrap_or_default();
+            let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
+            if annotation.is_some_and(|value| value != self.value) {
+                return Err(RequestError::Superseded);
+            }
+            match verdict(&status, &self.cluster_id) {
+                Verdict::Accepted => return Ok(()),
+                Verdict::Rejected(message) => match self.annotate(&cluster, None).await {
+                    Ok(true) => return Err(RequestError::Rejected(message.to_owned())),
+                    Ok(false) => {}
+                    Err(cause) => {
+                        progress(&format!("the operator rejected the restore: {message}"));
+                        return Err(self.still_in_place(cause));
+                    }
+                },
+                _ if annotation.is_none() => return Err(RequestError::Superseded),
+                Verdict::Pending(message) if message != last_message => {
+                    progress(message);
+                    message.clone_into(&mut last_message);
+                }
+                Verdict::Pending(_) | Verdict::Absent => {}
+            }
+        }
+    }
+
+    /// Returns the next state of the cluster, or `None` if it was deleted.
+    async fn next_state(&mut self) -> Result<Option<EtcdCluster>, WaitError> {
+        loop {
+            let next = self.changes.next();
+            let change = match self.deadline {
+                Some(at) => timeout_at(at, next).await.map_err(|_| WaitError::TimedOut)?,
+                None => next.await,
+            };
+            match change.transpose() {
+                Ok(state) => return Ok(state.flatten().filter(|it| it.uid() == self.uid)),
+                Err(error) if is_refusal(&error) => return Err(WaitError::Watch(error.into())),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Sets or removes the annotation. Returns `false` if the cluster has changed since `seen`; the watch then
+    /// delivers the newer state.
+    async fn annotate(
+        &mut self,
+        seen: &EtcdCluster,
+        value: Option<&str>,
+    ) -> Result<bool, WaitError> {
+        let patch = json!({"metadata": {
+            "resourceVersion": seen.resource_version(),
+            "annotations": {RESTORE_ANNOTATION: value},
+        }});
+        match self.api.patch(&seen.name_any(), &written_here(), &Patch::Merge(patch)).await {
+            Ok(_) => Ok(true),
+            Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
+            Err(error) => Err(WaitError::Annotate(error.into())),
+        }
+    }
+
+    /// Only a 4xx response proves that the API server did not store the request.
+    fn submit_failed(&self, cause: WaitError) -> RequestError {
+        if let WaitError::Annotate(error) = &cause
+            && matches!(&**error, kube::Error::Api(answer) if answer.code < 500)
+        {
+            return RequestError::NotSubmitted(cause);
+        }
+        RequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
+    }
+
+    fn still_in_place(&self, cause: WaitError) -> RequestError {
+        RequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
+    }
+}

@@ -1,0 +1,98 @@
+//! Reads the operator's verdict on a restore request from the cluster ID and the condition reasons.
+//! Messages are only passed on to the user.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use operator::api::{DEGRADED, EtcdClusterStatus, PROGRESSING};
+
+const RESTORING: &str = "Restoring";
+const PENDING: &str = "RestorePending";
+const REJECTED: &str = "RestoreRejected";
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict<'a> {
+    /// The status does not mention a restore request.
+    Absent,
+    /// The operator is checking the request, or backing up the current data.
+    Pending(&'a str),
+    /// The restore has started or finished.
+    Accepted,
+    /// The operator does not carry out the request.
+    Rejected(&'a str),
+}
+
+/// Returns the verdict on a request for the cluster with this ID.
+pub(super) fn verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Verdict<'a> {
+    let is_replaced = status.cluster_id.as_ref().is_some_and(|id| id != cluster_id);
+    if is_replaced || find(status, PROGRESSING, &[RESTORING]).is_some() {
+        return Verdict::Accepted;
+    }
+    let degraded = find(status, DEGRADED, &[PENDING, REJECTED]).filter(|it| it.status == "True");
+    // `Degraded` may report a worse problem, such as corrupt data.
+    if let Some(rejection) = degraded.or_else(|| find(status, PROGRESSING, &[REJECTED])) {
+        return Verdict::Rejected(&rejection.message);
+    }
+    find(status, PROGRESSING, &[PENDING])
+        .map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
+}
+
+/// Whether a restore is running. While `Progressing` names a single step of it, `Degraded` still has the reason.
+pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
+    [PROGRESSING, DEGRADED].iter().any(|type_| find(status, type_, &[RESTORING]).is_some())
+}
+
+fn find<'a>(status: &'a EtcdClusterStatus, type_: &str, reasons: &[&str]) -> Option<&'a Condition> {
+    status.conditions.iter().find(|it| it.type_ == type_ && reasons.contains(&it.reason.as_str()))
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+    use super::{Verdict::*, *};
+
+    fn status(id: Option<&str>, progressing: &str, degraded: (&str, &str)) -> EtcdClusterStatus {
+        let condition = |type_: &str, (status, reason): (&str, &str)| Condition {
+            type_: type_.to_owned(),
+            status: status.to_owned(),
+            reason: reason.to_owned(),
+            message: type_.to_owned(),
+            last_transition_time: Time(Timestamp::UNIX_EPOCH),
+            observed_generation: None,
+        };
+        EtcdClusterStatus {
+            cluster_id: id.map(str::to_owned),
+            conditions: vec![
+                condition(PROGRESSING, ("True", progressing)),
+                condition(DEGRADED, degraded),
+            ],
+            ..EtcdClusterStatus::default()
+        }
+    }
+
+    #[test]
+    fn the_verdict_depends_on_reasons_and_the_cluster_id() {
+        let healthy = ("False", "AllHealthy");
+        for (id, progressing, degraded, expected) in [
+            (Some("a"), "UpToDate", healthy, Absent),
+            (None, "UpToDate", healthy, Absent),
+            (Some("b"), "UpToDate", healthy, Accepted),
+            (Some("a"), RESTORING, ("True", RESTORING), Accepted),
+            (Some("a"), PENDING, healthy, Pending(PROGRESSING)),
+            (Some("a"), PENDING, ("False", PENDING), Pending(PROGRESSING)),
+            (Some("a"), PENDING, ("True", "MemberUnhealthy"), Pending(PROGRESSING)),
+            (Some("a"), PENDING, ("True", PENDING), Rejected(DEGRADED)),
+            (Some("a"), "UpToDate", ("True", REJECTED), Rejected(DEGRADED)),
+            (Some("a"), REJECTED, ("True", "DataCorrupt"), Rejected(PROGRESSING)),
+        ] {
+            let status = status(id, progressing, degraded);
+            assert_eq!(verdict(&status, "a"), expected, "{id:?} {progressing} {degraded:?}");
+        }
+    }
+
+    #[test]
+    fn a_restore_is_running_while_progressing_names_one_of_its_steps() {
+        assert!(is_restoring(&status(Some("a"), "AnyStep", ("False", RESTORING))));
+        assert!(!is_restoring(&status(Some("a"), PENDING, ("True", PENDING))));
+    }
+}
