@@ -1,0 +1,62 @@
+//! Runs the plugin's binary against a mock API server on loopback.
+
+mod connect;
+mod mock;
+mod restore;
+
+use std::{io, process::Stdio};
+
+use serde_json::{Value, json};
+
+use mock::{Mock, condition, finish};
+
+#[tokio::test]
+async fn lists_are_printed_as_json_on_request() {
+    let mock = Mock::idle().await;
+    for line in ["status -A -o json", "status -o json"] {
+        let run = mock.run(line).await;
+        let printed: Value = serde_json::from_str(&run.stdout).expect("JSON");
+        assert_eq!(printed["items"][0]["name"], "demo");
+        assert_eq!(printed["items"][0]["status"]["clusterID"], mock::ID);
+    }
+}
+
+#[tokio::test]
+async fn a_closed_pipe_does_not_cause_a_panic() {
+    let mock = Mock::idle().await;
+    for (line, code) in [
+        ("--help", 0),
+        ("status -A", 0),
+        ("manual Nonsense", 1),
+        ("restore demo @latest", 1),
+        ("restore demo @latest --yes --timeout 1s", 1),
+    ] {
+        let closed = || Stdio::from(io::pipe().expect("a pipe").1);
+        let mut command = mock.command(line);
+        let status = command.stdout(closed()).stderr(closed()).status().await;
+        assert_eq!(status.expect("it starts").code(), Some(code), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn approvals_that_can_lose_writes_need_confirmation() {
+    for (word, needs_confirmation) in [
+        ("recover-quorum", true),
+        ("restore", true),
+        ("start-empty", true),
+        ("remove-members", true),
+        ("use-volumes", false),
+        ("maintenance-approved-at", false),
+    ] {
+        let mock = Mock::start(|_| vec![json!([condition("Progressing", "Restoring")])]).await;
+        mock.offer(word, "1a/b");
+        let mut run = finish(mock.command(&format!("approve demo {word}"))).await;
+        if needs_confirmation {
+            run.assert_failed(&["can lose writes", "--yes"]);
+            assert_eq!(mock.annotation(word), None, "{word}");
+            run = mock.run(&format!("approve demo {word} --yes")).await;
+        }
+        run.assert_succeeded();
+        assert_eq!(mock.annotation(word).as_deref(), Some("1a/b"), "{word}");
+    }
+}
