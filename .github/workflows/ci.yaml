@@ -96,7 +96,7 @@ jobs:
       - name: The same from the chart
         run: |
           kubectl delete -k kind-config
-          helm install etcd-operator kind-config/chart -n etcd-operator-system --create-namespace --wait
+          helm install etcd-operator kind-config/chart -n etcd-operator-system --create-namespace --skip-crds --wait
           kubectl apply -f kind-config/sample.yaml
           kubectl wait --for=condition=Ready etcdcluster/demo --timeout=180s
       - if: failure()

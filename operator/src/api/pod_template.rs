@@ -46,7 +46,7 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::tolerations")]
     pub tolerations: Vec<Toleration>,
 
-    /// Affinity of the member pods. By default, members prefer nodes that run no other member.
+    /// Affinity of the member pods. Unless it has a podAntiAffinity, members prefer nodes that run no other member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::affinity")]
     pub affinity: Option<Affinity>,
@@ -73,7 +73,8 @@ pub struct PodTemplate {
     pub image_pull_secrets: Vec<LocalObjectReference>,
 
     /// Any other field of a pod's spec, as in a Pod: containers beside etcd's, volumes, serviceAccountName. A container
-    /// named `etcd` adds env, envFrom, lifecycle and volumeMounts to the one of the member.
+    /// named `etcd` adds env, envFrom, lifecycle and volumeMounts to the one of the member. Containers mount the data
+    /// volume as `data`. etcd ignores ETCD_* variables, also from envFrom: use spec.options.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "schema::anything")]
     pub spec: Map<String, Value>,

@@ -48,7 +48,7 @@ pub struct S3Store {
     #[schemars(length(max = 512), regex(pattern = r"^https?://"))]
     pub endpoint: Option<String>,
     /// Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-    /// endpoint is set.
+    /// endpoint is set. Without one, it is always true for a bucket with a dot in its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force_path_style: Option<bool>,
     /// Whether uploads carry a checksum (SHA-256), as buckets with Object Lock ask for. Defaults to true for

@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Desired, Invalid, checked};
+use super::{Desired, Invalid, checked, facts::check_new_mistakes};
 use crate::{
     api::{EtcdCluster, EtcdClusterSpec, RetentionPolicy, SpecError},
     identity::DEFAULT_DOMAIN,
@@ -65,8 +65,9 @@ pub(crate) fn followed<'a>(
     let set = set.filter(|set| is_owned_by(*set, uid));
     let text = set.and_then(|set| set.annotations().get(FOLLOWED_ANNOTATION));
     let last = text.and_then(|text| serde_json::from_str::<Note>(text).ok());
-    match checked(cluster, DEFAULT_DOMAIN) {
-        Ok(_) => Ok(with_what_was_lost(cluster, last)),
+    let last_spec = last.as_ref().map(|it| &it.spec);
+    match checked(cluster, DEFAULT_DOMAIN).and_then(|_| check_new_mistakes(cluster, last_spec)) {
+        Ok(()) => Ok(with_what_was_lost(cluster, last)),
         Err(invalid) => {
             let earlier = last.and_then(|last| with_spec(cluster, last.spec));
             let earlier = earlier.filter(|it| checked(it, DEFAULT_DOMAIN).is_ok());
