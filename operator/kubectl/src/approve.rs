@@ -7,7 +7,7 @@
 use std::fmt::Write;
 
 use operator::{
-    api::EtcdClusterStatus,
+    api::{EtcdClusterStatus, PROGRESSING, PendingApproval},
     identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
 };
 
@@ -27,12 +27,33 @@ pub struct Offer {
     /// What the condition says of it.
     pub says: String,
     annotation: String,
-    value: String,
+    /// `None` stands for the current time.
+    value: Option<String>,
 }
 
-/// What the conditions offer.
+/// The approvals that the operator waits for.
 #[must_use]
 pub fn offers(status: &EtcdClusterStatus) -> Vec<Offer> {
+    if status.pending_approvals.is_empty() {
+        return offers_in_messages(status);
+    }
+    let offer = |PendingApproval { annotation, value, reason }: &PendingApproval| {
+        let mut conditions = status.conditions.iter();
+        let progressing = conditions.clone().find(|it| it.type_ == PROGRESSING);
+        let condition =
+            conditions.rfind(|it| it.reason == *reason && it.status == "True").or(progressing);
+        Offer {
+            word: annotation.rsplit('/').next().unwrap_or(annotation).to_owned(),
+            says: condition.map(|it| it.message.clone()).unwrap_or_default(),
+            annotation: annotation.clone(),
+            value: value.clone(),
+        }
+    };
+    status.pending_approvals.iter().map(offer).collect()
+}
+
+/// The fallback for an operator or a CRD without `status.pendingApprovals`: the commands in the conditions' messages.
+fn offers_in_messages(status: &EtcdClusterStatus) -> Vec<Offer> {
     let mut offers: Vec<Offer> = Vec::new();
     for condition in &status.conditions {
         let commands = condition.message.split('`').skip(1).step_by(2);
@@ -58,7 +79,7 @@ fn offer(command: &str, says: &str) -> Option<Offer> {
         word: word.to_owned(),
         says: says.to_owned(),
         annotation: annotation.to_owned(),
-        value: value.to_owned(),
+        value: (!value.starts_with("$(date")).then(|| value.to_owned()),
     })
 }
 
@@ -96,10 +117,8 @@ pub async fn approve_with_confirmation(
         let why = format!("{word} was not approved; confirm at the prompt, or pass --yes");
         return Err(Failed::Refused(why));
     }
-    // The one command that is not the same at any time.
-    let now = offer.value.starts_with("$(date");
-    let now = now.then(|| session.backend.clock.now().strftime("%FT%TZ").to_string());
-    let value = now.as_ref().unwrap_or(&offer.value);
+    let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
+    let value = &offer.value.clone().unwrap_or_else(now);
     if offer.annotation == RESTORE_ANNOTATION {
         submit_and_wait(session, &cluster, value, Some(DEFAULT_TIMEOUT), &mut progress).await?;
     } else {
@@ -155,7 +174,7 @@ mod tests {
         let words: Vec<_> = offers.iter().map(|it| it.word.as_str()).collect();
         assert_eq!(words, ["use-volumes", "start-empty"]);
         assert!(offers[0].says.ends_with("and they are kept"), "{}", offers[0].says);
-        assert!(offers.iter().all(|it| it.value == "5f1c"));
+        assert!(offers.iter().all(|it| it.value.as_deref() == Some("5f1c")));
     }
 
     #[test]
@@ -171,5 +190,18 @@ mod tests {
         let status =
             saying("if it is gone for good, `kubectl delete pvc data-5f1c-demo-0` has it replaced");
         assert_eq!(offers(&status), []);
+    }
+
+    #[test]
+    fn pending_approvals_are_offered_whatever_the_message_says() {
+        let approval = PendingApproval {
+            annotation: USE_VOLUMES_ANNOTATION.to_owned(),
+            value: Some("5f1c".to_owned()),
+            reason: "EarlierClusterKept".to_owned(),
+        };
+        let status = EtcdClusterStatus { pending_approvals: vec![approval], ..saying("any text") };
+        let offers: Vec<_> =
+            offers(&status).into_iter().map(|it| (it.word, it.value, it.says)).collect();
+        assert_eq!(offers, [("use-volumes".into(), Some("5f1c".into()), "any text".into())]);
     }
 }
