@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "24"
+    etcd.etcd.io/crd-revision: "25"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -162,7 +162,7 @@ spec:
                       forcePathStyle:
                         description: |-
                           Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                          endpoint is set. true or false.
+                          endpoint is set. Without one, it is always true for a bucket with a dot in its name. true or false.
                         nullable: true
                         type: boolean
                       kmsKeyId:
@@ -275,6 +275,18 @@ spec:
                 - Running
                 - Completed
                 - Failed
+                type: string
+              reason:
+                description: Why a backup is not complete.
+                enum:
+                - NotStarted
+                - NoHealthyMember
+                - MemberUnavailable
+                - UploadFailed
+                - RestoreSourceUnusable
+                - EtcdutlMissing
+                - AttemptFailed
+                nullable: true
                 type: string
               revision:
                 description: "Revision of etcd: every write up to it is in the backup."
@@ -401,7 +413,7 @@ spec:
                       forcePathStyle:
                         description: |-
                           Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                          endpoint is set.
+                          endpoint is set. Without one, it is always true for a bucket with a dot in its name.
                         nullable: true
                         type: boolean
                       kmsKeyId:

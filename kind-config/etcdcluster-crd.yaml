@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "24"
+    etcd.etcd.io/crd-revision: "25"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -232,7 +232,7 @@ spec:
                           forcePathStyle:
                             description: |-
                               Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                              endpoint is set. true or false.
+                              endpoint is set. Without one, it is always true for a bucket with a dot in its name. true or false.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           kmsKeyId:
@@ -439,7 +439,7 @@ spec:
                               forcePathStyle:
                                 description: |-
                                   Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                                  endpoint is set. true or false.
+                                  endpoint is set. Without one, it is always true for a bucket with a dot in its name. true or false.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               kmsKeyId:
@@ -756,8 +756,8 @@ spec:
                 properties:
                   affinity:
                     description: >-
-                      Affinity of the member pods. By default, members prefer nodes that run no other
-                      member.
+                      Affinity of the member pods. Unless it has a podAntiAffinity, members prefer
+                      nodes that run no other member.
                     properties:
                       nodeAffinity:
                         properties:
@@ -1228,7 +1228,8 @@ spec:
                   spec:
                     description: |-
                       Any other field of a pod's spec, as in a Pod: containers beside etcd's, volumes, serviceAccountName. A container
-                      named `etcd` adds env, envFrom, lifecycle and volumeMounts to the one of the member.
+                      named `etcd` adds env, envFrom, lifecycle and volumeMounts to the one of the member. Containers mount the data
+                      volume as `data`. etcd ignores ETCD_* variables, also from envFrom: use spec.options.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   tolerations:
@@ -1581,6 +1582,11 @@ spec:
                 description: Member ID of the leader, in hexadecimal.
                 nullable: true
                 type: string
+              loggedRevision:
+                description: "While quorum is lost: the last revision in the continuous backup."
+                format: int64
+                nullable: true
+                type: integer
               lostAtIndex:
                 description: |-
                   While quorum is lost: the highest committed index that a member knows of. It tells one outage from
@@ -1670,6 +1676,26 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              pendingApprovals:
+                description: Annotations that the conditions ask the user to set, the recommended one first.
+                items:
+                  description: An annotation with which the user can approve a step.
+                  properties:
+                    annotation:
+                      description: Key of the annotation.
+                      type: string
+                    reason:
+                      description: Reason of the condition that explains the step.
+                      type: string
+                    value:
+                      description: Its value. Absent where the value is the current time.
+                      nullable: true
+                      type: string
+                  required:
+                  - annotation
+                  - reason
+                  type: object
+                type: array
               phase:
                 default: Creating
                 description: Summary of the cluster's state.
@@ -1690,6 +1716,13 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              recoveredAt:
+                description: >-
+                  When the last quorum recovery took place. Older backups may have writes that
+                  the cluster no longer has.
+                format: date-time
+                nullable: true
+                type: string
               recoveries:
                 description: "Number of quorum recoveries: restarts of the cluster from one surviving member."
                 format: int64
@@ -1701,6 +1734,57 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              restore:
+                description: The last restore, or the one in progress.
+                nullable: true
+                properties:
+                  blockedSince:
+                    description: >-
+                      Since when a problem that the user has to fix has kept the restore from
+                      starting.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  message:
+                    description: >-
+                      Why the request is blocked or rejected, or why the last attempt failed. After a
+                      restore, which backups were skipped.
+                    nullable: true
+                    type: string
+                  phase:
+                    default: Pending
+                    description: How far the restore is. Completed and Rejected are final.
+                    enum:
+                    - Pending
+                    - Restoring
+                    - Reverting
+                    - Completed
+                    - Rejected
+                    type: string
+                  request:
+                    description: >-
+                      Value of the annotation `etcd.etcd.io/restore` that requested it. Absent for
+                      `spec.bootstrap.restore`.
+                    nullable: true
+                    type: string
+                  requestedAt:
+                    description: When the operator first saw the request.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  revision:
+                    description: The last revision of the backed-up cluster that was restored.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  time:
+                    description: >-
+                      The restored data has every write that was acknowledged before this time.
+                      Absent if the source does not record times.
+                    format: date-time
+                    nullable: true
+                    type: string
+                type: object
               retentionPolicy:
                 description: |-
                   What happens to volumes when their cluster is deleted. The volume of a member that was removed is always
