@@ -49,7 +49,9 @@ pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
 pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED, MAX_SIZE, PAUSED, SpecVersion};
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
-pub(crate) use conditions::{JOINING, MOVED_OUT, QUORUM_LOST, RESTORING, RESUMING, STOPPED};
+pub(crate) use conditions::{
+    JOINING, MOVED_OUT, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
+};
 pub use defragmentation::Defragmentation;
 pub(crate) use encryption::{ENCRYPTED, Recipient, SECRET_KEY, has_secret_key, recipients};
 pub use encryption::{Encryption, RecipientsRefused};

@@ -109,7 +109,8 @@ fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> Et
     let has_recovered = recoveries > previous.recoveries;
     EtcdClusterStatus {
         recoveries,
-        recovered_at: has_recovered
+        // Earlier builds did not record the time, so only backups from now on are known to be newer.
+        recovered_at: (has_recovered || recoveries > 0 && previous.recovered_at.is_none())
             .then(|| Time(whole_seconds(now)))
             .or(previous.recovered_at.clone()),
         settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },

@@ -7,9 +7,10 @@ use std::{fmt, sync::Arc};
 use object_store::ObjectStore;
 
 use super::{
+    FollowJob,
     fetch::FetchFailed,
     find::{Found, history_of, log_of, with_rest},
-    stored::{OfCluster, Stored, read, read_sound},
+    stored::{OfCluster, Stored, Unknown, by_uid, read, read_sound},
 };
 use crate::restorable::{Copies, Gap, Restorable};
 
@@ -49,12 +50,32 @@ pub(super) async fn find(
     store: &Arc<dyn ObjectStore>,
     files: &OfCluster,
 ) -> Result<Option<Found>, FetchFailed> {
-    let Some((newest, older)) = files.manifests.split_first() else { return Ok(None) };
+    let backups = read_backups(store, files).await?;
+    Ok((!backups.is_empty()).then(|| choose(backups, files)).transpose()?)
+}
+
+/// The highest revision that the store can restore of the history that `job` continues; `None` if that is not known.
+pub(super) async fn restorable_revision(
+    store: &Arc<dyn ObjectStore>,
+    job: &FollowJob,
+) -> Option<i64> {
+    let (_, files) = by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
+    let backups = read_backups(store, &files).await.ok()?;
+    history_of(backups.first()?).filter(|it| it.recoveries == job.recoveries)?;
+    choose(backups, &files).map_or_else(|it| it.gap.restorable, |it| Some(it.reached().revision))
+}
+
+/// All readable manifests, the newest first. An unreadable newest one is an error, because it may be the latest state.
+async fn read_backups(
+    store: &Arc<dyn ObjectStore>,
+    files: &OfCluster,
+) -> Result<Vec<Stored>, Unknown> {
+    let Some((newest, older)) = files.manifests.split_first() else { return Ok(Vec::new()) };
     let mut backups = vec![read(store, newest).await?];
     for file in older {
         backups.extend(read_sound(store, file).await?);
     }
-    Ok(Some(choose(backups, files)?))
+    Ok(backups)
 }
 
 /// `backups` is not empty, and starts with the newest one.
@@ -114,7 +135,6 @@ mod tests {
     use super::*;
     use crate::agent::{
         log::{History, Span},
-        stored::by_uid,
         termination::Reached,
     };
 

@@ -27,3 +27,5 @@ pub(crate) const RESUMING: &str = "Resuming";
 pub(crate) const JOINING: &str = "Joining";
 /// The same: its size is 0, and others serve the cluster.
 pub(crate) const MOVED_OUT: &str = "MovedOut";
+/// Why it is not ready: a restore request will never run, and its annotation is still there.
+pub(crate) const RESTORE_REJECTED: &str = "RestoreRejected";

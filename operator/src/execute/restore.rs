@@ -7,7 +7,10 @@
 //! Deliberately does not know: whether the pod has done its work; the plan does.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::ResourceExt;
+use kube::{
+    ResourceExt,
+    api::{Patch, PatchParams},
+};
 
 use super::{Executor, NotNow, Seen, WriteFailed, create_agent, refused};
 use crate::{
@@ -16,8 +19,9 @@ use crate::{
     observe::{Observed, first_data},
     plan::Restoring,
     resources::{
+        FIELD_MANAGER,
         agent_pod::{pulled, restore_pod, restore_pod_name},
-        stateful_set::{restored_claim, restoring_claim, taken_claim},
+        stateful_set::{discarded_claim, restored_claim, restoring_claim, taken_claim},
     },
 };
 
@@ -63,6 +67,18 @@ impl Executor<'_> {
                 self.delete::<Pod>(name, seen, "the pod").await
             }
         }
+    }
+
+    /// Patches the first member's PVC, if it is still the version that was observed.
+    pub(super) async fn discard_restored_data(
+        &self,
+        uid: &str,
+        observed: &Observed,
+    ) -> kube::Result<()> {
+        let revision = observed.claims.get(&0).map(|it| it.revision.as_str());
+        let change = Patch::Merge(discarded_claim(uid, revision.unwrap_or_default()));
+        let (name, params) = (self.desired.identity.claim(0), PatchParams::apply(FIELD_MANAGER));
+        self.objects::<PersistentVolumeClaim>().patch(&name, &params, &change).await.map(drop)
     }
 
     async fn fetch(&self, observed: &Observed) -> Result<Result<(), NotNow>, WriteFailed> {

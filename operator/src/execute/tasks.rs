@@ -70,6 +70,9 @@ impl Executor<'_> {
                 }
             }
             Task::Follow { .. } => self.follow(observed).await?,
+            Task::DiscardRestoredData { claim } => {
+                self.discard_restored_data(claim, observed).await?
+            }
             Task::StopRestore { pod, uid } | Task::EndFollower { pod, uid, is_lost: false } => {
                 delete_only::<Pod>(&self.objects(), pod, Some(uid.clone())).await?;
             }

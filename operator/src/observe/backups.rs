@@ -59,6 +59,7 @@ impl Backups {
             latest.name = known.last.clone();
             latest.time = Some(time);
             latest.revision = known.revision;
+            latest.has_own_store = false;
         }
         let is_continuous = options.continuous.is_some();
         let log = LogView {

@@ -134,6 +134,8 @@ pub struct Latest {
     pub time: Option<Timestamp>,
     /// Up to which revision.
     pub revision: Option<i64>,
+    /// Whether it names a store of its own, which may not be the cluster's.
+    pub has_own_store: bool,
     /// When one was completed last.
     pub completed: Option<Timestamp>,
     /// The one that was begun last, if it has not ended, and how many attempts it has had.
@@ -177,6 +179,7 @@ impl Latest {
                 self.name = backup.metadata.name.clone();
                 self.time = Some(as_of);
                 self.revision = status.revision;
+                self.has_own_store = backup.spec.store.is_some();
             }
         } else if let Some(message) = &status.message
             && self.failing.as_ref().is_none_or(|(at, _)| created >= *at)

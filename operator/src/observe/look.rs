@@ -81,7 +81,7 @@ pub async fn observe(
             metrics(&observed, dial, [APPLIED, REVISION]),
             logged_revision(&observed, dial)
         );
-        observed.logged_revision = logged.max(observed.status.logged_revision);
+        observed.logged_revision = logged.or(observed.status.logged_revision);
         // How far a second cluster has got says nothing of this one.
         let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
         let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();

@@ -68,7 +68,7 @@ pub use others::{Host, HostCluster, HostMember, Others};
 pub use packed::{Packed, Packer};
 pub use refusals::refusal;
 pub use restores::{BEFORE_RESTORE, First, RestoreRequest, RestoreView, Restores};
-pub(crate) use restores::{before_restore, first_data, has_begun};
+pub(crate) use restores::{OUTAGE, before_restore, first_data, has_begun};
 pub(crate) use second_cluster::may_have_first_file;
 pub(crate) use strangers::other_operator;
 pub use strangers::{EarlierCluster, Stranger, foreign_pods, strangers};

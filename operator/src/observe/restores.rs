@@ -43,6 +43,9 @@ const EARLIER_REQUEST: SignedDuration = SignedDuration::from_mins(1);
 /// At the end of the user's word: without a backup of what is there.
 const ANYWAY: &str = "anyway";
 
+/// Precedes the time in the last part of a request that counts for one outage only.
+pub(crate) const OUTAGE: &str = "outage-";
+
 /// What a backup of what is there is for: another backup in place of this cluster. The one that comes after it is another
 /// cluster, and has other data.
 pub(crate) fn before_restore(source: &RestoreSource) -> String {
@@ -100,6 +103,8 @@ pub struct RestoreView {
 pub struct RestoreRequest {
     /// The annotation's value.
     pub value: String,
+    /// When the outage began that the request is limited to, if it is.
+    pub outage: Option<Timestamp>,
     /// Whether the source is an error only because the API server did not answer.
     pub is_source_unknown: bool,
     /// Why the backup of the current data is not complete.
@@ -167,6 +172,8 @@ pub enum First {
 struct Wish<'a> {
     backup: &'a str,
     anyway: bool,
+    /// When the outage began for which the operator has recommended this request.
+    outage: Option<Timestamp>,
 }
 
 /// What a word means for the cluster of this ID. None: it is one for another cluster, or was one for this
@@ -174,13 +181,19 @@ struct Wish<'a> {
 fn read<'a>(word: &'a str, cluster: &str) -> Option<Result<Wish<'a>, String>> {
     let parts: Vec<&str> = word.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && u64::from_str_radix(text, 16).is_ok();
+    let time = |text: &str| text.strip_prefix(OUTAGE)?.parse::<Timestamp>().ok();
     match parts.as_slice() {
         [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster => None,
         [id, backup] if *id == cluster && !backup.is_empty() => {
-            Some(Ok(Wish { backup, anyway: false }))
+            Some(Ok(Wish { backup, anyway: false, outage: None }))
         }
         [id, backup, ANYWAY] if *id == cluster && !backup.is_empty() => {
-            Some(Ok(Wish { backup, anyway: true }))
+            Some(Ok(Wish { backup, anyway: true, outage: None }))
+        }
+        [id, backup, ANYWAY, outage]
+            if *id == cluster && !backup.is_empty() && time(outage).is_some() =>
+        {
+            Some(Ok(Wish { backup, anyway: true, outage: time(outage) }))
         }
         _ => Some(Err(format!(
             "the annotation {RESTORE_ANNOTATION} has {word:?}: to restore an EtcdBackup in place of this \
@@ -250,7 +263,9 @@ impl Restores<'_> {
         let Some((value, wish)) = value.and_then(|it| Some((it, read(it, id)?))) else {
             return (None, None);
         };
-        let mut request = RestoreRequest { value: value.clone(), ..RestoreRequest::default() };
+        let outage = wish.as_ref().ok().and_then(|it| it.outage);
+        let mut request =
+            RestoreRequest { value: value.clone(), outage, ..RestoreRequest::default() };
         let recorded =
             observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(value));
         if recorded.is_some_and(|it| it.phase == RestorePhase::Rejected) {
@@ -550,12 +565,15 @@ mod tests {
 
     #[test]
     fn a_word_counts_for_the_cluster_that_it_names() {
-        let wish = |anyway| Some(Ok(Wish { backup: "b", anyway }));
+        let wish = |anyway| Some(Ok(Wish { backup: "b", anyway, outage: None }));
         assert_eq!(read(&format!("{ID}/b"), ID), wish(false));
         assert_eq!(read(&format!(" {ID}/b \n"), ID), wish(false));
         assert_eq!(read(&format!("{ID}/b/anyway"), ID), wish(true));
-        let moment = Wish { backup: "@2026-12-20T10:03:00Z", anyway: true };
+        let moment = Wish { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
         assert_eq!(read(&format!("{ID}/@2026-12-20T10:03:00Z/anyway"), ID), Some(Ok(moment)));
+        let advised =
+            Wish { backup: "b", anyway: true, outage: "2026-12-20T10:03:00Z".parse().ok() };
+        assert_eq!(read(&format!("{ID}/b/anyway/outage-20261220T100300Z"), ID), Some(Ok(advised)));
         assert_eq!(read("48c185c1b7d63837/b", ID), None, "used up");
         for wrong in ["b", "", "demo/b", ID, &format!("{ID}/"), &format!("{ID}/b/c")] {
             let told = read(wrong, ID).expect("told").expect_err("refused");

@@ -9,8 +9,9 @@ use jiff::Timestamp;
 
 use super::{BackupReason, Plan, Task, Waiting, follow, is_closed};
 use crate::{
+    agent::LATEST_TARGET,
     backup::{DrillStep, drill, due},
-    observe::{Backups, First, Observed, RestoreView},
+    observe::{Backups, First, Membership, Observed, RestoreView},
     validate::Desired,
 };
 
@@ -26,10 +27,15 @@ pub(super) fn tasks(
     // While a backup takes its place, one would be asked for of one cluster, and made of another.
     let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     // A scheduled backup prunes the store, which could delete the source of a pending restore.
-    let is_pinned = is_restoring || observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
+    // A blocked request that the status cannot record never expires, and must not stop the schedule for good.
+    let is_blocked = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
+    let has_source = observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
+    let is_pinned = is_restoring
+        || has_source && (!is_blocked || super::restore_request::recorded(observed).is_some());
     let all = [
         for_drill(desired, observed, plan, now),
         stop_restore(observed),
+        discard_restored_data(observed),
         before_restore(desired, observed, plan),
         // One that is made now would be old when the window opens.
         backups.filter(|_| !is_closed(desired, observed, now)).and_then(before_upgrade),
@@ -44,6 +50,15 @@ pub(super) fn tasks(
 fn stop_restore(observed: &Observed) -> Option<Task> {
     let pod = observed.unwanted_restore.as_ref().filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
+}
+
+/// A restore skips the download if the PVC already has its target. `@latest` moves on once the old cluster serves again.
+fn discard_restored_data(observed: &Observed) -> Option<Task> {
+    let Membership::Known { cluster_id, .. } = &observed.membership else { return None };
+    let claim = observed.claims.get(&0)?;
+    let is_outdated = claim.restored.as_deref() == Some(LATEST_TARGET)
+        && claim.replaces == Some(format!("{cluster_id:x}"));
+    is_outdated.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
 /// What is there is backed up before another backup is restored in its place, to the store that has that one.

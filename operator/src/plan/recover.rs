@@ -92,9 +92,8 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
         Some(survivor) => {
             Advice { message: format!("{}: {DOOMED}", survivor.member), ..Advice::default() }
         }
-        None => {
-            elsewhere.unwrap_or_else(|| advice(desired, observed, &loss, right.filter(|_| may_act)))
-        }
+        None => elsewhere
+            .unwrap_or_else(|| advice(desired, observed, &loss, right.filter(|_| may_act), now)),
     };
     Plan {
         approvals: if has_advice || loss.for_good() { approvals } else { Vec::new() },

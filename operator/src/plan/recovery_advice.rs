@@ -2,11 +2,13 @@
 //!
 //! The first command in the advice is the one that reaches the highest revision.
 
-use super::{Approval, Loss, Survivor};
+use jiff::Timestamp;
+
+use super::{Approval, Loss, Survivor, restore_request::outage_start};
 use crate::{
     agent::LATEST_TARGET,
     identity::{Identity, RECOVERY_ANNOTATION, RESTORE_ANNOTATION},
-    observe::Observed,
+    observe::{OUTAGE, Observed},
     restorable::{Copies, Restorable, Source},
     validate::Desired,
 };
@@ -24,24 +26,25 @@ pub(super) fn advice(
     observed: &Observed,
     loss: &Loss,
     approval: Option<String>,
+    now: Timestamp,
 ) -> Advice {
     match (loss.survivors.first().zip(approval), loss.silent.first()) {
-        (Some((survivor, approval)), _) => with_survivor(desired, observed, survivor, approval),
+        (Some((survivor, approval)), _) => {
+            with_survivor(desired, observed, survivor, approval, now)
+        }
         (None, Some((member, _))) => Advice {
             message: format!(
                 "no member with data answers yet; {member} still has its volume: bring back its node"
             ),
             approvals: Vec::new(),
         },
-        (None, None) => without_survivor(desired, observed),
+        (None, None) => without_survivor(desired, observed, now),
     }
 }
 
-fn without_survivor(desired: &Desired, observed: &Observed) -> Advice {
-    let restore = restore(observed);
-    let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
-    let any =
-        Approval { annotation: RESTORE_ANNOTATION, value: format!("{cluster}/BACKUP/anyway") };
+fn without_survivor(desired: &Desired, observed: &Observed, now: Timestamp) -> Advice {
+    let restore = restore(observed, now);
+    let any = request("BACKUP", observed, now);
     let revision = Restorable::of(in_store(observed)).in_store().filter(|_| knows_log(observed));
     let what = match (&restore, revision) {
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
@@ -60,6 +63,7 @@ fn with_survivor(
     observed: &Observed,
     survivor: &Survivor,
     approval: String,
+    now: Timestamp,
 ) -> Advice {
     let (identity, member) = (&desired.identity, &survivor.member);
     let recovery = Approval { annotation: RECOVERY_ANNOTATION, value: approval };
@@ -69,7 +73,7 @@ fn with_survivor(
         Restorable::of(Copies { volumes: revision.into_iter().collect(), ..in_store(observed) });
     let start = format!("{}if they cannot be brought back", warnings(desired, observed));
     if let (Some(revision), Some((stored, Source::Store)), Some(restore)) =
-        (revision, restorable.highest(), restore(observed))
+        (revision, restorable.highest(), restore(observed, now))
     {
         let message = format!(
             "{start}, restore revision {stored} from the backup store: {}. {member} has only revision {revision}; to \
@@ -104,7 +108,7 @@ fn in_store(observed: &Observed) -> Copies {
     let is_current =
         |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
     let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
-    // The agent starts a log only at a full backup, so its last revision can be restored like a snapshot.
+    // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
     Copies {
         snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
         ..Copies::default()
@@ -118,13 +122,21 @@ fn knows_log(observed: &Observed) -> bool {
 }
 
 /// The request that restores the latest state, if the cluster has a backup.
-fn restore(observed: &Observed) -> Option<Approval> {
-    let backups = observed.backups.as_ref()?;
-    let name = backups.latest.as_ref()?.name.as_deref()?;
-    // Only scheduled backups are certain to be in the cluster's own store.
-    let target = if backups.options.schedule.is_some() { LATEST_TARGET } else { name };
-    let value = format!("{}/{target}/anyway", observed.status.cluster_id.as_ref()?);
-    Some(Approval { annotation: RESTORE_ANNOTATION, value })
+fn restore(observed: &Observed, now: Timestamp) -> Option<Approval> {
+    let latest = observed.backups.as_ref()?.latest.as_ref()?;
+    let name = latest.name.as_deref()?;
+    let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
+    Some(request(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
+}
+
+/// The request names this outage, so that a user who runs it late does not roll back a cluster that serves again.
+fn request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
+    let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
+    let outage = outage_start(observed).unwrap_or(now).strftime("%Y%m%dT%H%M%SZ");
+    Approval {
+        annotation: RESTORE_ANNOTATION,
+        value: format!("{cluster}/{target}/anyway/{OUTAGE}{outage}"),
+    }
 }
 
 fn warnings(desired: &Desired, observed: &Observed) -> String {

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
-    api::{RestorePhase, RestoreStatus},
+    api::{AVAILABLE, BackupWaitReason, RESTORE_REJECTED, RestorePhase, RestoreStatus},
     identity::RESTORE_ANNOTATION,
     moment::Moment,
     observe::{Observed, has_begun},
@@ -19,6 +19,9 @@ const BLOCKED_LIMIT: SignedDuration = SignedDuration::from_mins(10);
 
 /// The time for the backup that comes first, which is retried for an hour, and for a pause.
 const PENDING_LIMIT: SignedDuration = SignedDuration::from_hours(2);
+
+/// The first advice in an outage is planned before the status records when the outage began.
+const STATUS_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// What the status says about the current request.
 pub(crate) fn recorded(observed: &Observed) -> Option<&RestoreStatus> {
@@ -32,17 +35,49 @@ pub(crate) fn rejection(desired: &Desired, observed: &Observed, now: Timestamp) 
     if let Some(rejected) = recorded.filter(|it| it.phase == RestorePhase::Rejected) {
         return Some(rejected.message.clone().unwrap_or_default());
     }
-    let value = &observed.restore_request.as_ref()?.value;
-    // A cluster that takes no writes loses nothing while the request waits, and the request may be its only way back.
-    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
-    if !runs || !observed.membership.is_confirmed() || has_begun(&desired.identity, observed) {
+    let request = observed.restore_request.as_ref()?;
+    let value = &request.value;
+    if observed.status.restore.is_none()
+        && let Some(message) = rejection_in_conditions(observed, value)
+    {
+        return Some(message);
+    }
+    if has_begun(&desired.identity, observed) {
         return None;
     }
-    let why = future_target(observed, now).or_else(|| expiry(recorded?, now))?;
+    // A cluster that takes no writes loses nothing while the request waits, and the request may be its only way back.
+    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    let serves = runs && observed.membership.is_confirmed();
+    let why = match request.outage {
+        Some(outage) if serves || has_served_since(observed, outage) => {
+            "it was recommended for an outage that is over".to_owned()
+        }
+        _ if serves => future_target(observed, now).or_else(|| expiry(recorded?, now))?,
+        _ => return None,
+    };
     Some(format!(
         "the restore {value} is rejected and will not run: {why}. Remove the annotation {RESTORE_ANNOTATION}; to try \
          again, set it anew once this message is gone"
     ))
+}
+
+/// An older CRD has no `status.restore`. The conditions then carry the rejection, as long as no other problem replaces it.
+fn rejection_in_conditions(observed: &Observed, value: &str) -> Option<String> {
+    let mut rejections =
+        observed.status.conditions.iter().filter(|it| it.reason == RESTORE_REJECTED);
+    rejections.find(|it| it.message.contains(&format!(" {value} "))).map(|it| it.message.clone())
+}
+
+/// When the cluster became unavailable, according to the status.
+pub(super) fn outage_start(observed: &Observed) -> Option<Timestamp> {
+    let mut conditions = observed.status.conditions.iter();
+    conditions
+        .find(|it| it.type_ == AVAILABLE && it.status == "False")
+        .map(|it| it.last_transition_time.0)
+}
+
+fn has_served_since(observed: &Observed, outage: Timestamp) -> bool {
+    outage_start(observed).is_none_or(|start| start.duration_since(outage) > STATUS_DELAY)
 }
 
 fn future_target(observed: &Observed, now: Timestamp) -> Option<String> {
@@ -58,7 +93,10 @@ fn future_target(observed: &Observed, now: Timestamp) -> Option<String> {
                 observed.answer_of(**ordinal).is_some_and(|it| it.member_id == leader)
             })?;
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
-            let is_future = revision > database.revision && observed.status.recoveries == 0;
+            let reason = observed.restore_request.as_ref()?.backup_reason;
+            let may_be_stored = observed.status.recoveries > 0
+                && reason != Some(BackupWaitReason::RestoreSourceUnusable);
+            let is_future = revision > database.revision && !may_be_stored;
             is_future
                 .then(|| format!("the cluster had only reached revision {}", database.revision))
         }

@@ -41,6 +41,11 @@ pub enum Task {
         /// Its UID.
         uid: String,
     },
+    /// Mark the data that a withdrawn `@latest` restore has left on the first member's PVC, so that no later restore uses it.
+    DiscardRestoredData {
+        /// UID of the PVC.
+        claim: String,
+    },
     /// Make a cluster of one member from a backup, to prove that it can be restored.
     BeginDrill {
         /// Name of that cluster.
@@ -116,6 +121,9 @@ impl fmt::Display for Task {
             Self::RefreshConfig { pod, .. } => {
                 write!(f, "annotate pod {pod}: its configuration file has changed")
             }
+            Self::DiscardRestoredData { .. } => f.write_str(
+                "annotate the first member's PVC: the data of a withdrawn restore is out of date",
+            ),
             Self::RecordDrill(_) => f.write_str("update status.backup.drill"),
             Self::EndDrill { cluster, .. } => {
                 write!(f, "delete EtcdCluster {cluster}: its drill is over")

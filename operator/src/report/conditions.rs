@@ -10,7 +10,7 @@ use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, others, whole_seconds};
 use crate::{
     api::{
         BACKED_UP, CERTIFICATES_VALID, Defragmentation, JOINING, MOVED_OUT, PAUSED, Phase,
-        QUORUM_LOST, RESTORING, RESUMING, STOPPED,
+        QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
     },
     backup,
     etcd::MemberReport,
@@ -86,7 +86,7 @@ fn refusal(
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
     if let Some(why) = plan::restore_request::rejection(desired, observed, now) {
-        return Some(("RestoreRejected", why));
+        return Some((RESTORE_REJECTED, why));
     }
     if let Outcome::NotNow { why: why @ NotNow::VolumeNotGrown(_), .. } = outcome {
         return Some((why.label(), why.to_string()));

@@ -21,7 +21,11 @@ pub(super) fn status(
     now: Timestamp,
 ) -> Option<RestoreStatus> {
     let (previous, time) = (observed.status.restore.clone(), Some(Time(whole_seconds(now))));
-    if let Some(restore) = previous.clone().filter(|it| has_completed(it, cluster_id)) {
+    // A restore gives the cluster a new ID, or its first one.
+    let has_new_id = cluster_id != observed.status.cluster_id.as_ref();
+    if let Some(restore) =
+        previous.clone().filter(|it| has_new_id && it.phase == RestorePhase::Restoring)
+    {
         let message = restore.message.filter(|_| restore.revision.is_some());
         return Some(RestoreStatus { phase: RestorePhase::Completed, message, ..restore });
     }
@@ -54,13 +58,6 @@ pub(super) fn status(
         _ if cluster_id.is_none() => started,
         _ => previous.filter(|it| it.phase == RestorePhase::Completed),
     }
-}
-
-/// A restore gives the cluster a new ID, or its first one.
-fn has_completed(restore: &RestoreStatus, cluster_id: Option<&String>) -> bool {
-    let replaced = restore.request.as_ref().and_then(|it| it.split('/').next()).map(str::trim);
-    restore.phase == RestorePhase::Restoring
-        && cluster_id.is_some_and(|id| Some(id.as_str()) != replaced)
 }
 
 fn pending(restore: RestoreStatus) -> RestoreStatus {

@@ -78,6 +78,11 @@ pub(crate) fn restored_claim(
     annotated(uid, revision, annotations)
 }
 
+/// The change that makes the restored data on a PVC match no restore target.
+pub(crate) fn discarded_claim(uid: &str, revision: &str) -> Value {
+    annotated(uid, revision, json!({RESTORED: "@withdrawn"}))
+}
+
 /// The annotation of a claim with the time since which it belongs to another cluster than the one it was made for.
 pub(crate) const TAKEN_OVER: &str = "etcd.etcd.io/taken-over";
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use etcd_client::{Client, GetOptions};
+use etcd_client::{Client, DeleteOptions, GetOptions, Txn, TxnOp};
 use fastrand::Rng;
 use futures::{FutureExt, TryStreamExt};
 use object_store::ObjectStoreExt;
@@ -234,5 +234,26 @@ fn copy_folder(from: &std::path::Path, to: &std::path::Path) {
         } else {
             std::fs::copy(&path, &to).expect("room");
         }
+    }
+}
+
+/// With fragments, etcd needs over a minute to send the first part of this revision.
+#[tokio::test]
+async fn a_delete_of_100_000_keys_is_stored() {
+    for release in releases() {
+        let data = tempfile::tempdir().expect("a folder");
+        let member = Member::start(&release, data.path(), free_port(), free_port()).await;
+        let (mut client, folders) = (member.client(None).await, Folders::new());
+        for batch in 0..800 {
+            let puts =
+                (0..125).map(|key| TxnOp::put(format!("many/{batch:05}/{key:05}"), "", None));
+            client.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await.expect("written");
+        }
+        back_up(&folders, member.port, "b", "2026-12-20T06:00:00Z", &[]).await;
+        let follower = Follower::start(&folders, member.port);
+        let deleted = client.delete("many/", Some(DeleteOptions::new().with_prefix())).await;
+        assert_eq!(deleted.expect("deleted").deleted(), 100_000);
+        stored(&folders, revision(&mut client).await).await;
+        follower.end().await.expect("it ends well");
     }
 }

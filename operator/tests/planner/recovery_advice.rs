@@ -8,7 +8,7 @@ use operator::{
 
 use super::{backups::with_backups, sketch::NOW};
 
-const RESTORE: &str = "etcd.etcd.io/restore=c/@latest/anyway";
+const RESTORE: &str = "etcd.etcd.io/restore=c/@latest/anyway/outage-20270115T080000Z";
 const RECOVER: &str = "etcd.etcd.io/recover-quorum=c/1";
 
 /// demo-1 and demo-2 have lost their volumes. The last full backup is an hour old and has revision 7.
@@ -96,4 +96,14 @@ fn after_a_total_loss_the_advice_includes_the_continuous_backup() {
     let (message, approvals) = advice(&desired, &observed);
     assert_eq!(approvals, [RESTORE]);
     assert!(message.contains("restore revision 12"), "{message}");
+}
+
+#[test]
+fn a_backup_in_another_store_is_requested_by_its_name() {
+    let (desired, mut observed) = with_survivor(2);
+    let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut());
+    latest.expect("a backup").has_own_store = true;
+    assert_eq!(advice(&desired, &observed).1[0], RESTORE.replace("@latest", "b"));
+    enable_log(&mut observed, Some(10));
+    assert_eq!(advice(&desired, &observed).1[0], RESTORE);
 }

@@ -8,7 +8,7 @@ use operator::{
     execute::Outcome,
     moment::Moment,
     observe::{AgentPod, AgentState, First, Membership, Observed, RestoreRequest, RestoreView},
-    plan::{Plan, plan},
+    plan::{Plan, Task, plan},
     report,
     validate::Desired,
 };
@@ -200,4 +200,39 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
     assert_eq!((restore.phase, restore.revision), (RestorePhase::Completed, Some(77)));
     assert_eq!(restore.time.map(|it| it.0), Some(time));
     assert!(restore.message.is_some_and(|it| it.contains("no snapshot of newer")));
+}
+
+#[test]
+fn an_advised_request_counts_only_during_its_outage() {
+    let replicas = |state: &str, advised_seconds_ago| {
+        let mut cluster = Cluster::new(&format!("{THREE}\n {state}"), None, First::Done);
+        let request = cluster.observed.restore_request.as_mut().expect("a request");
+        request.outage = Some(NOW - SignedDuration::from_secs(advised_seconds_ago));
+        cluster.reconcile(0).replicas
+    };
+    let outage = "membership unknown\n unavailable 90s";
+    assert_eq!(replicas(outage, 90), Some(0));
+    assert_eq!(replicas(outage, 900), Some(3), "the cluster has served in between");
+    assert_eq!(replicas("", 90), Some(3), "the cluster serves again");
+}
+
+#[test]
+fn a_rejection_lasts_with_a_crd_that_cannot_record_it() {
+    let mut cluster = Cluster::new(THREE, Some(Moment::Revision(101)), First::Done);
+    cluster.reconcile(0);
+    cluster.observed.status.restore = None;
+    cluster.observed.databases.insert(0, Database { revision: 500, ..Database::default() });
+    assert_eq!(cluster.reconcile(1).replicas, Some(3));
+}
+
+#[test]
+fn the_data_of_a_withdrawn_latest_restore_is_not_used_again() {
+    let tasks = |replaces: &str| {
+        let (desired, mut observed) = read(THREE);
+        let claim = observed.claims.get_mut(&0).expect("a claim");
+        (claim.restored, claim.replaces) = (Some("@latest".into()), Some(replaces.into()));
+        plan(&desired, &observed, NOW).tasks
+    };
+    assert!(matches!(tasks("c")[..], [Task::DiscardRestoredData { .. }]));
+    assert_eq!(tasks("a"), [], "that restore has completed");
 }

@@ -1,8 +1,8 @@
-//! Reads the operator's verdict on a restore request from the cluster ID and the condition reasons.
+//! Reads the operator's verdict on a restore request from the cluster ID, `status.restore` and the condition reasons.
 //! Messages are only passed on to the user.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use operator::api::{DEGRADED, EtcdClusterStatus, PROGRESSING};
+use operator::api::{DEGRADED, EtcdClusterStatus, PROGRESSING, RestorePhase};
 
 const RESTORING: &str = "Restoring";
 const PENDING: &str = "RestorePending";
@@ -26,9 +26,25 @@ pub(super) fn verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Ve
     if is_replaced || find(status, PROGRESSING, &[RESTORING]).is_some() {
         return Verdict::Accepted;
     }
+    // The conditions may report a worse problem instead, so they count only for an operator or CRD without this field.
+    if let Some(restore) = status.restore.as_ref().filter(|it| it.phase != RestorePhase::Completed)
+    {
+        let message = restore.message.as_deref().unwrap_or_default();
+        match restore.phase {
+            RestorePhase::Rejected => return Verdict::Rejected(message),
+            RestorePhase::Pending if restore.blocked_since.is_some() => {
+                return Verdict::Rejected(message);
+            }
+            RestorePhase::Pending => {
+                return Verdict::Pending(
+                    find(status, PROGRESSING, &[PENDING]).map_or("", |it| &it.message),
+                );
+            }
+            _ => return Verdict::Accepted,
+        }
+    }
     let degraded = find(status, DEGRADED, &[PENDING, REJECTED]).filter(|it| it.status == "True");
-    // `Degraded` may report a worse problem, such as corrupt data.
-    if let Some(rejection) = degraded.or_else(|| find(status, PROGRESSING, &[REJECTED])) {
+    if let Some(rejection) = degraded {
         return Verdict::Rejected(&rejection.message);
     }
     find(status, PROGRESSING, &[PENDING])
@@ -83,7 +99,6 @@ mod tests {
             (Some("a"), PENDING, ("True", "MemberUnhealthy"), Pending(PROGRESSING)),
             (Some("a"), PENDING, ("True", PENDING), Rejected(DEGRADED)),
             (Some("a"), "UpToDate", ("True", REJECTED), Rejected(DEGRADED)),
-            (Some("a"), REJECTED, ("True", "DataCorrupt"), Rejected(PROGRESSING)),
         ] {
             let status = status(id, progressing, degraded);
             assert_eq!(verdict(&status, "a"), expected, "{id:?} {progressing} {degraded:?}");
@@ -94,5 +109,14 @@ mod tests {
     fn a_restore_is_running_while_progressing_names_one_of_its_steps() {
         assert!(is_restoring(&status(Some("a"), "AnyStep", ("False", RESTORING))));
         assert!(!is_restoring(&status(Some("a"), PENDING, ("True", PENDING))));
+    }
+
+    #[test]
+    fn a_rejection_is_seen_while_the_conditions_report_another_problem() {
+        let mut status = status(Some("a"), "MemberUnhealthy", ("True", "MemberUnhealthy"));
+        let (phase, message) = (RestorePhase::Rejected, Some("too late".to_owned()));
+        status.restore =
+            Some(operator::api::RestoreStatus { phase, message, ..Default::default() });
+        assert_eq!(verdict(&status, "a"), Rejected("too late"));
     }
 }

@@ -23,11 +23,14 @@ pub use self::failure::{FollowFailed, Lost};
 use self::{
     failure::{Broken, SILENCE},
     page::Told,
-    position::{find, last_logged},
+    position::find,
     record::Record,
     watch::Watch,
 };
-use super::{AgentContext, FollowJob, log::History, packing::Recipients, store::open_for};
+use super::{
+    AgentContext, FollowJob, latest::restorable_revision, log::History, packing::Recipients,
+    store::open_for,
+};
 use crate::{etcd::MemberClient, tls::TlsClient};
 
 /// Given up after this long without success: whoever reads the last words then knows why.
@@ -44,6 +47,9 @@ const PRUNED: Duration = Duration::from_secs(3600);
 /// of 1 KB took 400 MB.
 const FAR_BEHIND: i64 = 20_000;
 
+/// Failed connections in a row after which the store is listed. A member's restart causes fewer.
+const OUTAGE_AFTER: u32 = 2;
+
 /// Stores every write until it is told to end.
 pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<(), FollowFailed> {
     let recipients = Recipients::read(&job.recipients)?;
@@ -55,7 +61,7 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         let served = (context.serve)(address, Arc::new(move |path| told.answer(path))).await;
         served.map_err(|error| FollowFailed::Listen(address, error))?;
     }
-    let (record, confirmed, pruned, is_compacted) = (None, Instant::now(), None, false);
+    let (record, confirmed, pruned, is_log_stuck) = (None, Instant::now(), None, false);
     let mut follower = Follower {
         job,
         context,
@@ -64,13 +70,13 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         tls,
         recipients,
         record,
-        is_compacted,
+        is_log_stuck,
         needs_fragments: false,
+        failures: 0,
         confirmed,
         pruned,
         told,
     };
-    let mut has_listed = false;
     loop {
         let lost = match follower.listen().await {
             Ok(()) => return Ok(()),
@@ -79,10 +85,7 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         };
         follower.needs_fragments |= lost.is_too_large();
         follower.save().await?;
-        // The operator's recovery advice compares this revision with those of the surviving members.
-        if follower.record.is_none() && !std::mem::replace(&mut has_listed, true) {
-            follower.told.has_stored(last_logged(&follower.store, job).await.unwrap_or_default());
-        }
+        follower.report_restorable();
         // A majority is asked once in an interval.
         if follower.confirmed.elapsed() > PATIENCE + Duration::from_secs(job.interval) {
             return Err(match follower.record {
@@ -108,10 +111,12 @@ struct Follower<'a> {
     recipients: Option<Recipients>,
     /// What was heard; None before the first member has answered.
     record: Option<Record>,
-    /// Whether etcd has forgotten what came after the log.
-    is_compacted: bool,
+    /// Whether etcd cannot send what came after the log.
+    is_log_stuck: bool,
     /// Whether a watch response was too large to be sent whole.
     needs_fragments: bool,
+    /// Connections that have failed since the last complete interval.
+    failures: u32,
     /// When a majority last said that nothing was missed.
     confirmed: Instant,
     /// When what is not to be kept was deleted last.
@@ -143,20 +148,27 @@ impl Follower<'_> {
         };
         let listened = listened.await;
         let last = record.last();
-        if let Err(Broken::Here(Lost::Compacted(_))) = &listened
-            && !self.is_compacted
-        {
+        let obstacle = match &listened {
+            Err(Broken::Here(Lost::Compacted(to))) => {
+                Some(format!("history is compacted up to {to}"))
+            }
+            Err(Broken::Here(Lost::Silent(_))) if self.needs_fragments => {
+                Some("the next revision is too large for etcd to send in time".to_owned())
+            }
+            _ => None,
+        };
+        if obstacle.is_some() && !std::mem::replace(&mut self.is_log_stuck, true) {
             // A full backup may go on where the log cannot.
-            self.is_compacted = true;
             return listened;
         }
         self.record = Some(record);
-        listened.map_err(|broken| match broken {
-            Broken::Here(Lost::Compacted(to)) => Broken::All(FollowFailed::NoBackup(format!(
-                "the log ends with revision {last}, and history is compacted up to {to}"
-            ))),
-            broken => broken,
-        })
+        match obstacle {
+            Some(why) => {
+                Err(FollowFailed::NoBackup(format!("the log ends with revision {last}, and {why}"))
+                    .into())
+            }
+            None => listened,
+        }
     }
 
     /// Stores what was heard, whatever comes next: with all members gone, it may be nowhere else.
@@ -164,6 +176,20 @@ impl Follower<'_> {
         match self.record.as_mut().filter(|it| !it.is_empty()) {
             Some(record) => record.store().await.map(|()| self.told.has_stored(record.last())),
             None => Ok(()),
+        }
+    }
+
+    /// Counts a failed connection. Once the cluster looks unavailable, publishes how far the store can restore: the operator's
+    /// recovery advice compares that revision with those of the surviving members.
+    fn report_restorable(&mut self) {
+        self.failures += 1;
+        if self.failures == OUTAGE_AFTER {
+            let (store, job, told) = (Arc::clone(&self.store), self.job.clone(), self.told.clone());
+            tokio::spawn(async move {
+                restorable_revision(&store, &job)
+                    .await
+                    .inspect(|revision| told.has_stored(*revision))
+            });
         }
     }
 
@@ -179,7 +205,7 @@ impl Follower<'_> {
     /// Goes on where the store ends.
     async fn begin(&self, history: History, revision: i64) -> Result<Record, FollowFailed> {
         let needed = |why| Err(FollowFailed::NoBackup(why));
-        let is_near = |last| revision - last <= FAR_BEHIND && !self.is_compacted;
+        let is_near = |last| revision - last <= FAR_BEHIND && !self.is_log_stuck;
         let Some(position) = find(&self.store, self.job, history, is_near).await? else {
             return needed(format!("the store has none of history {history}"));
         };
@@ -220,7 +246,7 @@ impl Follower<'_> {
             record.add(member, heard.map_err(|_| Lost::Silent(revision))??).await?;
         }
         record.confirm(now);
-        self.confirmed = Instant::now();
+        (self.confirmed, self.failures, self.needs_fragments) = (Instant::now(), 0, false);
         if !is_last && self.pruned.is_none_or(|it| it.elapsed() >= PRUNED) {
             let is_first = self.pruned.replace(Instant::now()).is_none();
             let (store, job) = (Arc::clone(&self.store), self.job.clone());

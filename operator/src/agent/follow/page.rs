@@ -49,10 +49,9 @@ impl Told {
         *saved = Saved { at: Instant::now(), is_any: true, revision, bytes, ..*saved };
     }
 
-    /// Notes a revision that is in the store, without counting as progress.
+    /// Sets the revision that the store can restore, without counting that as progress.
     pub(super) fn has_stored(&self, revision: i64) {
-        let mut saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        saved.revision = saved.revision.max(revision);
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).revision = revision;
     }
 
     pub(super) fn answer(&self, path: &str) -> (StatusCode, String) {

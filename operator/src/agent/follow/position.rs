@@ -68,14 +68,6 @@ pub(super) async fn find(
     Ok(Some(Position { last, until, writes, outline, made_by }))
 }
 
-/// The last revision in the log, for an agent that has not reached the cluster and so does not know its ID.
-pub(super) async fn last_logged(store: &Arc<dyn ObjectStore>, job: &FollowJob) -> Option<i64> {
-    let files = listed(store, &job.cluster, job.store.prefix()).await.ok()?;
-    let spans = files.iter().filter_map(|file| Span::read(&file.location));
-    let (history, newest) = spans.max_by_key(|(_, span)| (span.until, span.last))?;
-    (history.recoveries == job.recoveries).then_some(newest.last)
-}
-
 /// The newest full backup of a history.
 async fn newest_backup(
     store: &Arc<dyn ObjectStore>,

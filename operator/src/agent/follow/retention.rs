@@ -4,7 +4,10 @@
 //! Always holds: a store that lets nobody delete is no failure. Only the log of the cluster itself is touched; full backups
 //! go by another rule, which keeps the one below the oldest moment.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
@@ -64,9 +67,12 @@ async fn outdated(
     };
     let files = listed(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
+    let present: BTreeSet<&Path> = files.iter().collect();
     let mut lives: BTreeMap<History, Life> = BTreeMap::new();
     for file in files.iter().filter(|it| it.as_ref().ends_with(MANIFEST)) {
-        let Some(Stored { manifest: backup, .. }) = read_sound(store, file).await? else {
+        // The log has to lead on from a backup that can be restored.
+        let stored = read_sound(store, file).await?.filter(|it| present.contains(&it.database()));
+        let Some(Stored { manifest: backup, .. }) = stored else {
             continue;
         };
         if let Some(history) = backup.history.and_then(|it| it.parse().ok()) {
@@ -126,7 +132,9 @@ mod tests {
         let folder = Path::from("shop/demo/u");
         let (history, earlier) =
             (History { cluster: 7, recoveries: 1 }, History { cluster: 7, recoveries: 0 });
-        for (day, revision) in [(8, 15), (12, 20), (14, 28)] {
+        for (day, revision, has_snapshot) in
+            [(8, 15, true), (12, 20, true), (13, 26, false), (14, 28, true)]
+        {
             let manifest = json!({
                 "format": 1, "name": "b", "cluster": "shop/demo/u", "time": at(day), "hash": 1,
                 "revision": revision, "compactRevision": -1, "size": 1, "sha256": "", "path": "",
@@ -134,6 +142,10 @@ mod tests {
             });
             let backup = folder.clone().join(format!("202612{day:02}T060000Z-{revision}-x.json"));
             store.put(&backup, manifest.to_string().into()).await.expect("room");
+            if has_snapshot {
+                let snapshot = Path::from(backup.as_ref().replace(".json", ".db"));
+                store.put(&snapshot, "x".into()).await.expect("room");
+            }
         }
         let files = [
             // Of a life that ended before the oldest moment.
@@ -154,7 +166,7 @@ mod tests {
         prune(&store, &job, history, at(20)).await;
         let left: Vec<_> = store.list(None).try_collect().await.expect("a list");
         let left: Vec<Path> = left.into_iter().map(|it| it.location).collect();
-        assert_eq!(left.iter().filter(|it| Span::read(it).is_none()).count(), 3);
+        assert_eq!(left.iter().filter(|it| Span::read(it).is_none()).count(), 7);
         for (history, first, last, day, is_gone) in files {
             let file = Span { first, last, until: at(day) }.file(&folder, history);
             assert_eq!(left.contains(&file), !is_gone, "{file}");

@@ -11,8 +11,11 @@ use etcd_client::{Client, WatchOptions, WatchStream, proto::PbWatchResponse};
 use super::Lost;
 use crate::database::{KeyValue, Write};
 
-/// The largest watch response that the agent accepts. Only a larger one makes it ask for fragments.
-const LARGEST: usize = 256 << 20;
+/// The largest unfragmented response that the agent holds in memory: a delete of about a million keys.
+const LARGEST_WHOLE: usize = 32 << 20;
+
+/// The largest fragment. etcd makes each little larger than its largest request, which is 1.5 MiB by default.
+const LARGEST_FRAGMENT: usize = 256 << 20;
 
 /// All writes of one revision, in their order.
 pub(super) type Revision = Vec<Write>;
@@ -29,7 +32,8 @@ impl Watch {
     /// Fragments are a last resort: etcd's time to build one is quadratic in its number of events (`sendFragments` in its
     /// `v3rpc/watch.go`), which is over a minute for a delete of 100,000 keys.
     pub(super) async fn open(client: &Client, from: i64, in_fragments: bool) -> Result<Self, Lost> {
-        let mut client = client.watch_client().max_decoding_message_size(LARGEST);
+        let largest = if in_fragments { LARGEST_FRAGMENT } else { LARGEST_WHOLE };
+        let mut client = client.watch_client().max_decoding_message_size(largest);
         let options = WatchOptions::new().with_all_keys().with_start_revision(from);
         let options = if in_fragments { options.with_fragment() } else { options };
         let answers = client.watch("", Some(options)).await?;

@@ -84,7 +84,7 @@ mod tests {
         let flags = json!({"cipher-suites": suites, "tls-max-version": max_version});
         let spec = json!({"size": 3, "tls": tls, "options": {"flags": flags}});
         let spec: EtcdClusterSpec = serde_json::from_value(spec).expect("a spec");
-        assert_eq!(spec.refused, Vec::<String>::new());
+        assert_eq!(spec.refused, []);
         spec.cipher_suite_conflict().unwrap_or_default()
     }
 
