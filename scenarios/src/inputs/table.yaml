@@ -5,9 +5,9 @@
 fields:
   size: {valid: [3, 3, 3, 3, 3, 3, 3, 1, 1, 1, 1, 5, 5, 2, 0], invalid: [12], odds: 1, required: true}
   version:
-    valid: ["3.5.21", "3.5.26", "3.6.16", "3.6.17", "3.7.1"]
+    valid: ["3.5.21", "3.5.26", "3.5.26", "3.6.16", "3.6.17", "3.7.1"]
     invalid: ["3.4.30", "latest"]
-    odds: 0.5
+    odds: 0.65
     required: true
   image: {valid: ["quay.io/coreos/etcd", "registry.example.org:5000/mirror/etcd"]}
   defragmentation: {valid: [Automatic, Disabled], invalid: [Weekly], latent: true}
@@ -15,7 +15,7 @@ fields:
   resources.requests: {valid: [{memory: 128Mi}, {cpu: 100m, memory: 256Mi}]}
 
   storage.size: {valid: [1Gi, 2Gi, 8Gi], invalid: ["0"], odds: 0.15, required: true}
-  storage.retentionPolicy: {valid: [Retain, Delete], invalid: [Archive], odds: 0.2, required: true, latent: true}
+  storage.retentionPolicy: {valid: [Retain, Delete, Delete], invalid: [Archive], odds: 0.2, required: true, latent: true}
   storage.storageClassName: {valid: [standard, standard, fast], prepare: [storage-class], latent: true}
   storage.metadata.labels: {valid: [{cost-center: "42"}, {cost-center: "7"}], latent: true}
   storage.metadata.annotations:
@@ -42,7 +42,8 @@ fields:
   options.quotaBackendBytes: {valid: [134217728, 201326592]}
   options.snapshotCount: {valid: [100, 5000], invalid: [50], odds: 0.1}
 
-  maintenance: {valid: [{}], odds: 0.3, latent: true}
+  # A closed window changes how every other edit behaves, so many seeds have one.
+  maintenance: {valid: [{}], odds: 0.5, latent: true}
   maintenance.windows:
     valid:
       - []
@@ -52,7 +53,7 @@ fields:
     odds: 0.1
     latent: true
 
-  tls: {valid: [{}], odds: 0.35}
+  tls: {valid: [{}], odds: 0.45}
   tls.mode: {valid: [Required, Preferred, Disabled], invalid: [Sometimes], odds: 0.15, latent: true}
   tls.clientCertificates: {valid: [true, false], latent: true}
   tls.dnsNames: {valid: [[etcd.example.org], [etcd.example.org, 192.0.2.7]], latent: true}
@@ -228,8 +229,8 @@ exemptions:
 
 annotations:
   etcd.etcd.io/paused: {valid: ["true"], odds: 0.25, blocks: true}
-  etcd.etcd.io/fenced: {valid: [demo-0, demo-1, demo-2, "demo-1,demo-2", demo-7], odds: 0.25, blocks: true}
-  etcd.etcd.io/maintenance-approved-at: {valid: ["${time}", "${time-23h58m}", yesterday], needs: [maintenance], odds: 0.3}
+  etcd.etcd.io/fenced: {valid: [demo-0, demo-1, demo-2, "demo-1,demo-2", demo-7], odds: 0.35, blocks: true}
+  etcd.etcd.io/maintenance-approved-at: {valid: ["${time}", "${time-23h58m}", yesterday], needs: [maintenance], odds: 0.2}
   etcd.etcd.io/restore:
     valid:
       - ${clusterID}/${backup}

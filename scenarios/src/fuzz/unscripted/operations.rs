@@ -39,9 +39,9 @@ const BUILT_IN: [(Operation, f64, u32); 9] = [
     (Operation::EditAndUndo, 0.4, 2),
     (Operation::Mistake, 0.2, 1),
     (Operation::Fault, 0.85, 6),
-    (Operation::LoseData, 0.5, 2),
+    (Operation::LoseData, 0.6, 2),
     (Operation::Damage, 0.35, 2),
-    (Operation::Recreate, 0.3, 2),
+    (Operation::Recreate, 0.4, 2),
     (Operation::ChangeReaction, 0.3, 1),
     (Operation::RepeatAdvice, 0.3, 1),
 ];
@@ -202,7 +202,7 @@ impl Generator {
 
     /// A missing object matters only to an operation that reads the store, so such operations often get one.
     fn maybe_damage_store(&mut self) {
-        if self.random.random_bool(0.35) {
+        if self.random.random_bool(0.5) {
             self.damage(|it| it == Damage::StoreObject);
         }
     }
@@ -235,6 +235,10 @@ impl Generator {
         if self.spec.has("bootstrap.join") {
             return false;
         }
+        // A second deletion usually comes before the first restore has shown its result.
+        if self.lines.contains(&DELETE.once()) && self.random.random_bool(0.8) {
+            return false;
+        }
         self.push(DELETE.once());
         self.annotations.clear();
         let millis = *[0, 1_000, 40_000].choose(&mut self.random).unwrap_or(&0);
@@ -260,7 +264,7 @@ impl Generator {
             [Value::Span(seconds(*[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1)))];
         let line = match self.random.random_range(0..10) {
             0 => generic::IGNORE_ADVICE.once(),
-            1..4 => generic::FOLLOW_ADVICE.with(delay),
+            1 => generic::FOLLOW_ADVICE.with(delay),
             _ => generic::FOLLOW_URGENT_ADVICE.with(delay),
         };
         self.push(line)

@@ -11,8 +11,11 @@ use crate::{
 
 type Row = (&'static String, &'static Field);
 
-/// The chance that a field which a seed uses is set from the start, and not by a later edit.
-const SET_AT_CREATION: f64 = 0.65;
+/// The chance that a field which a seed uses is set from the start, and not by a later edit. A latent field needs time to
+/// have an effect; for the others, the edit itself is what starts a rollout.
+fn set_at_creation(field: &Field) -> f64 {
+    if field.latent { 0.75 } else { 0.45 }
+}
 
 /// Proposals per edit. Most fail only when the seed uses very few fields.
 const PROPOSALS: usize = 8;
@@ -52,7 +55,7 @@ impl Spec {
         for row in spec.rows.clone() {
             // The user's own etcd has no tolerations.
             let is_first = row.1.when == When::FirstCreation && !needs_toleration;
-            if is_first || row.1.when == When::Always && random.random_bool(SET_AT_CREATION) {
+            if is_first || row.1.when == When::Always && random.random_bool(set_at_creation(row.1)) {
                 spec.propose_at_creation(row, When::FirstCreation, random);
             }
         }
