@@ -36,6 +36,10 @@ use crate::{
 /// The share of seeds that check safety only. They end without waiting for the cluster to recover.
 const SAFETY_ONLY: f64 = 0.25;
 
+/// The share of seeds that repeat a few operations on one or two fields. With many kinds of operations, one of them usually
+/// destroys the state that two others would have to build up together.
+const NARROW: f64 = 0.5;
+
 /// The scenario of a seed, with faults of these kinds.
 #[must_use]
 pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
@@ -71,6 +75,7 @@ struct Generator {
     /// The kinds of faults that the command line allows.
     kinds: Vec<Fault>,
     is_safety_only: bool,
+    is_narrow: bool,
     /// The factor by which this environment needs more time than the default one.
     slowdown: u64,
     /// How many more operations follow each other within seconds, so that they meet the bootstrap.
@@ -95,12 +100,21 @@ impl Generator {
         let mut random = seed.stream("operations");
         let mut spec = Spec::draw(&mut seed.stream("spec"), surroundings.environment.tainted);
         let prefix = prefix::draw(&mut seed.stream("prefix"), kinds, &mut spec);
+        let is_narrow = random.random_bool(NARROW);
+        if is_narrow {
+            spec.narrow(&mut random);
+        }
         let cluster = spec.heading();
         let mut story = Story::new(&cluster, true, &surroundings.own);
         story.unscripted = true;
         Self {
             is_safety_only: random.random_bool(SAFETY_ONLY),
-            hurried: if random.random_bool(0.3) { random.random_range(1..=6) } else { 0 },
+            is_narrow,
+            hurried: if !is_narrow && random.random_bool(0.4) {
+                random.random_range(1..=6)
+            } else {
+                0
+            },
             random,
             swarm: Swarm::new(seed, kinds),
             kinds: kinds.to_vec(),
@@ -154,6 +168,7 @@ impl Generator {
     fn pause(&mut self) {
         let millis = match self.random.random_range(0..100) {
             _ if self.hurried > 0 => self.random.random_range(1..40) * 100,
+            0..40 if self.is_narrow => self.random.random_range(30..100) * 1_000,
             0..10 => 0,
             10..25 => self.random.random_range(1..10) * 100,
             25..65 => self.random.random_range(1..15) * 1_000,
@@ -172,6 +187,21 @@ fn weighted<T: Copy>(random: &mut SmallRng, items: &[T], weight: impl Fn(&T) -> 
         left -= weight(it);
         left < 0.0
     })
+}
+
+/// Up to `count` different items, each drawn like [`weighted`].
+fn weighted_subset<T: Copy>(
+    random: &mut SmallRng,
+    mut items: Vec<T>,
+    count: usize,
+    weight: impl Fn(&T) -> f64,
+) -> Vec<T> {
+    let draw = || {
+        let indexes: Vec<usize> = (0..items.len()).collect();
+        let index = weighted(random, &indexes, |index| weight(&items[*index]))?;
+        Some(items.swap_remove(index))
+    };
+    std::iter::from_fn(draw).take(count).collect()
 }
 
 fn seconds(count: u64) -> Span {

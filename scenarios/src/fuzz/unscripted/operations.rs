@@ -3,7 +3,7 @@
 use chaos::fault::{Damage, Role, Target, Trigger};
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{Generator, seconds, weighted};
+use super::{Generator, seconds, weighted, weighted_subset};
 use crate::{
     faults::{Fault, Place, ScheduledFault},
     inputs::{Annotation, TABLE, When, Yaml},
@@ -62,7 +62,7 @@ impl Generator {
 
     pub(super) fn operate(&mut self) {
         let operations = self.choose_operations();
-        let mut left = self.random.random_range(5..=16);
+        let mut left = self.random.random_range(if self.is_narrow { 4..=8 } else { 5..=16 });
         // An operation that is impossible at its moment does not count.
         for _ in 0..100 {
             let Some((operation, _)) = weighted(&mut self.random, &operations, |it| it.1.into())
@@ -85,8 +85,31 @@ impl Generator {
         let others = TABLE.actions.iter();
         let others = others.map(|it| (Operation::Other(&it.lines, &it.needs), it.odds, ROW_WEIGHT));
         let all = BUILT_IN.into_iter().chain(annotations).chain(others);
+        if self.is_narrow {
+            return self.choose_few(all.collect());
+        }
         let chosen = all.filter(|(_, odds, _)| self.random.random_bool(*odds));
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
+    }
+
+    /// Edits, and one or two other operations that the spec allows.
+    fn choose_few(&mut self, mut all: Vec<(Operation, f64, u32)>) -> Vec<(Operation, u32)> {
+        all.retain(|(operation, ..)| match operation {
+            Operation::Edit | Operation::EditAndUndo | Operation::Mistake => false,
+            Operation::ChangeReaction | Operation::RepeatAdvice => false,
+            Operation::Annotate(_, row) => self.has_all(&row.needs),
+            Operation::Other(_, needs) => self.has_all(needs),
+            Operation::Fault | Operation::LoseData | Operation::Damage | Operation::Recreate => {
+                true
+            }
+        });
+        let count = self.random.random_range(1..=2);
+        let chosen = weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
+        chosen
+            .into_iter()
+            .map(|(operation, ..)| (operation, 2))
+            .chain([(Operation::Edit, 3)])
+            .collect()
     }
 
     /// Returns whether the operation was possible.

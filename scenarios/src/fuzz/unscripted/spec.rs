@@ -3,7 +3,7 @@
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
-use super::weighted;
+use super::{weighted, weighted_subset};
 use crate::{
     inputs::{Field, TABLE, Validity, When, Yaml, document},
     scenario::{Cluster, Volumes, version},
@@ -55,11 +55,19 @@ impl Spec {
         for row in spec.rows.clone() {
             // The user's own etcd has no tolerations.
             let is_first = row.1.when == When::FirstCreation && !needs_toleration;
-            if is_first || row.1.when == When::Always && random.random_bool(set_at_creation(row.1)) {
+            if is_first || row.1.when == When::Always && random.random_bool(set_at_creation(row.1))
+            {
                 spec.propose_at_creation(row, When::FirstCreation, random);
             }
         }
         spec
+    }
+
+    /// Limits the edits to one or two fields that take effect at once, mostly ones with high odds.
+    pub(super) fn narrow(&mut self, random: &mut SmallRng) {
+        let rows = TABLE.fields.iter().filter(|(_, it)| !it.latent && it.when == When::Always);
+        let count = random.random_range(1..=2);
+        self.rows = weighted_subset(random, rows.collect(), count, |(_, it)| it.odds().powi(2));
     }
 
     pub(super) fn valid(&self) -> &Value {
