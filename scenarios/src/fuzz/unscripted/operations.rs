@@ -3,7 +3,7 @@
 use chaos::fault::{Damage, Role, Target, Trigger};
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{Generator, seconds, weighted};
+use super::{Generator, seconds, weighted, weighted_subset};
 use crate::{
     faults::{Fault, Place, ScheduledFault},
     inputs::{Annotation, TABLE, When, Yaml},
@@ -39,9 +39,9 @@ const BUILT_IN: [(Operation, f64, u32); 9] = [
     (Operation::EditAndUndo, 0.4, 2),
     (Operation::Mistake, 0.2, 1),
     (Operation::Fault, 0.85, 6),
-    (Operation::LoseData, 0.5, 2),
+    (Operation::LoseData, 0.6, 2),
     (Operation::Damage, 0.35, 2),
-    (Operation::Recreate, 0.3, 2),
+    (Operation::Recreate, 0.4, 2),
     (Operation::ChangeReaction, 0.3, 1),
     (Operation::RepeatAdvice, 0.3, 1),
 ];
@@ -62,7 +62,7 @@ impl Generator {
 
     pub(super) fn operate(&mut self) {
         let operations = self.choose_operations();
-        let mut left = self.random.random_range(5..=16);
+        let mut left = self.random.random_range(if self.is_narrow { 4..=8 } else { 5..=16 });
         // An operation that is impossible at its moment does not count.
         for _ in 0..100 {
             let Some((operation, _)) = weighted(&mut self.random, &operations, |it| it.1.into())
@@ -85,8 +85,31 @@ impl Generator {
         let others = TABLE.actions.iter();
         let others = others.map(|it| (Operation::Other(&it.lines, &it.needs), it.odds, ROW_WEIGHT));
         let all = BUILT_IN.into_iter().chain(annotations).chain(others);
+        if self.is_narrow {
+            return self.choose_few(all.collect());
+        }
         let chosen = all.filter(|(_, odds, _)| self.random.random_bool(*odds));
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
+    }
+
+    /// Edits, and one or two other operations that the spec allows.
+    fn choose_few(&mut self, mut all: Vec<(Operation, f64, u32)>) -> Vec<(Operation, u32)> {
+        all.retain(|(operation, ..)| match operation {
+            Operation::Edit | Operation::EditAndUndo | Operation::Mistake => false,
+            Operation::ChangeReaction | Operation::RepeatAdvice => false,
+            Operation::Annotate(_, row) => self.has_all(&row.needs),
+            Operation::Other(_, needs) => self.has_all(needs),
+            Operation::Fault | Operation::LoseData | Operation::Damage | Operation::Recreate => {
+                true
+            }
+        });
+        let count = self.random.random_range(1..=2);
+        let chosen = weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
+        chosen
+            .into_iter()
+            .map(|(operation, ..)| (operation, 2))
+            .chain([(Operation::Edit, 3)])
+            .collect()
     }
 
     /// Returns whether the operation was possible.
@@ -202,7 +225,7 @@ impl Generator {
 
     /// A missing object matters only to an operation that reads the store, so such operations often get one.
     fn maybe_damage_store(&mut self) {
-        if self.random.random_bool(0.35) {
+        if self.random.random_bool(0.5) {
             self.damage(|it| it == Damage::StoreObject);
         }
     }
@@ -235,6 +258,10 @@ impl Generator {
         if self.spec.has("bootstrap.join") {
             return false;
         }
+        // A second deletion usually comes before the first restore has shown its result.
+        if self.lines.contains(&DELETE.once()) && self.random.random_bool(0.8) {
+            return false;
+        }
         self.push(DELETE.once());
         self.annotations.clear();
         let millis = *[0, 1_000, 40_000].choose(&mut self.random).unwrap_or(&0);
@@ -260,7 +287,7 @@ impl Generator {
             [Value::Span(seconds(*[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1)))];
         let line = match self.random.random_range(0..10) {
             0 => generic::IGNORE_ADVICE.once(),
-            1..4 => generic::FOLLOW_ADVICE.with(delay),
+            1 => generic::FOLLOW_ADVICE.with(delay),
             _ => generic::FOLLOW_URGENT_ADVICE.with(delay),
         };
         self.push(line)
