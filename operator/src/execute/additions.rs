@@ -283,4 +283,10 @@ mod tests {
         has["schedulerName"] = json!("mine");
         assert!(says_more(&has, &wanted));
     }
+
+    #[test]
+    fn a_value_is_a_default_only_of_its_own_field() {
+        assert!(is_default("failureThreshold", &json!(3)));
+        assert!(!is_default("replicas", &json!(3)));
+    }
 }

@@ -159,3 +159,11 @@ fn has_room(voters: u32) -> bool {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
     quorum(voters) < voters
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_disruption_budget_allows_an_eviction_from_three_voters_on() {
+        assert_eq!([1, 2, 3, 5].map(super::has_room), [false, false, true, true]);
+    }
+}

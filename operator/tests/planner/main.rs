@@ -6,6 +6,7 @@ mod downgrade;
 mod explain;
 mod fence;
 mod founder;
+mod guards;
 mod others;
 mod peers;
 mod properties;

@@ -163,6 +163,7 @@ fn what_kubernetes_refuses_is_told_and_ends_like_any_other_failure() {
     let waits =
         look(&backup, None, &id, |seen| held_up(seen, "after b2".to_owned(), false, at(90)));
     assert_eq!(waits.status.phase, BackupPhase::Pending);
+    assert!(waits.again < told.again, "the other backup may end within seconds");
 }
 
 #[test]
