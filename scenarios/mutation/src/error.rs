@@ -23,6 +23,10 @@ pub enum Error {
     Command(String, io::Error),
     #[error("no command passes without a mutant; run one of them by hand to see why")]
     NoCommandPasses,
+    #[error("no command reaches a mutant; build the instrumented source, and run those binaries")]
+    NoMutantReached,
+    #[error("`{0}` was killed, so its result is unknown; run the stage again with fewer jobs")]
+    Killed(String),
 }
 
 impl Error {

@@ -95,6 +95,8 @@ impl<'ast> Visit<'ast> for Finder {
     fn visit_item(&mut self, item: &'ast syn::Item) {
         match item {
             syn::Item::Mod(module) if module.attrs.iter().any(is_test_only) => {}
+            syn::Item::Impl(block) if block.attrs.iter().any(is_test_only) => {}
+            syn::Item::Fn(function) if function.attrs.iter().any(is_test_only) => {}
             syn::Item::Fn(function) if function.sig.constness.is_some() => {}
             syn::Item::Const(_) | syn::Item::Static(_) => {}
             _ => visit::visit_item(self, item),
@@ -142,6 +144,8 @@ mod tests {
     fn tests_constants_and_loop_conditions_are_left_out() {
         let source = "const A: bool = 1 < 2; const fn f() -> bool { a < b }
             fn g() { while a < b { if c {} } }
+            #[cfg(test)] fn h() { if e {} }
+            #[cfg(test)] impl T { fn i() { if e {} } }
             #[cfg(test)] mod tests { fn t() { if d {} } }";
         assert_eq!(guards_of(source), ["c"]);
     }

@@ -1,6 +1,7 @@
 //! Draws a random sample of mutants and compiles them into the source, behind the run-time switch.
 
 use std::{
+    collections::BTreeSet,
     fs,
     ops::Range,
     path::{Path, PathBuf},
@@ -25,19 +26,29 @@ pub struct Mutant {
 
 /// Both mutants of every guard in these files and directories.
 pub fn population(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
-    let mut mutants = Vec::new();
+    let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
+    for file in source_files(paths)? {
+        if seen.insert(fs::canonicalize(&file).map_err(Error::file(&file))?) {
+            mutants.extend(mutants_of(&file)?);
+        }
+    }
+    Ok(mutants)
+}
+
+fn source_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
+    let mut files = Vec::new();
     for path in paths {
         if path.is_dir() {
             let entries = fs::read_dir(path).and_then(|it| it.map(|it| Ok(it?.path())).collect());
             let mut entries: Vec<PathBuf> = entries.map_err(Error::file(path))?;
             entries.retain(|it| it.is_dir() || is_product_code(it));
             entries.sort();
-            mutants.extend(population(&entries)?);
+            files.extend(source_files(&entries)?);
         } else {
-            mutants.extend(mutants_of(path)?);
+            files.push(path.clone());
         }
     }
-    Ok(mutants)
+    Ok(files)
 }
 
 fn is_product_code(file: &Path) -> bool {
@@ -69,6 +80,8 @@ pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
 
 /// Rewrites the files in place. The ID of a mutant is its index in `mutants`.
 pub fn write(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
+    // A wrong path must not leave the source half instrumented.
+    fs::read(crate_root).map_err(Error::file(crate_root))?;
     let numbered: Vec<_> = mutants.iter().enumerate().collect();
     for of_one_file in numbered.chunk_by(|(_, a), (_, b)| a.file == b.file) {
         edit(&of_one_file[0].1.file, |source| wrap(source, of_one_file))?;

@@ -7,12 +7,15 @@ use std::{
     collections::BTreeSet,
     ffi::OsStr,
     fs,
+    os::unix::process::ExitStatusExt,
     process::{Command, Stdio},
     sync::atomic::{AtomicUsize, Ordering},
     thread,
 };
 
 use crate::{error::Error, results::Stage};
+
+const SIGKILL: i32 = 9;
 
 pub struct Limits {
     /// Commands that run at the same time.
@@ -37,6 +40,9 @@ pub fn run(
     eprintln!("{} of {} commands pass without a mutant", baselines.len(), commands.len());
     if baselines.is_empty() {
         return Err(Error::NoCommandPasses);
+    }
+    if baselines.iter().all(|it| it.reached.is_empty()) {
+        return Err(Error::NoMutantReached);
     }
     let caught = in_parallel(survivors, limits.jobs, |id| {
         let reaching = baselines.iter().filter(|it| it.reached.contains(id));
@@ -66,7 +72,12 @@ fn passes(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).env_remove("MUTANT").env(variable, value);
     let status = shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    Ok(status.map_err(|why| Error::Command(command.to_owned(), why))?.success())
+    let status = status.map_err(|why| Error::Command(command.to_owned(), why))?;
+    // SIGKILL comes from outside, such as the OOM killer, and says nothing about the mutant.
+    if status.signal() == Some(SIGKILL) || status.code() == Some(128 + SIGKILL) {
+        return Err(Error::Killed(command.to_owned()));
+    }
+    Ok(status.success())
 }
 
 /// `filter_map` on several threads. The results are in the order of `items`.

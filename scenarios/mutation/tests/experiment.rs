@@ -65,13 +65,29 @@ fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
 }
 
 #[test]
-fn a_stage_without_a_passing_command_and_a_second_instrumentation_are_errors() {
+fn a_stage_that_cannot_decide_and_a_second_instrumentation_are_errors() {
     let directory = instrumented();
-    for (arguments, message) in
-        [("stage broken", "no command passes"), (INSTRUMENT, "instrumented already")]
-    {
-        let output = mutation(directory.path(), arguments, "false\n");
+    for (arguments, input, message) in [
+        ("stage broken", "false\n", "no command passes"),
+        ("stage unbuilt", "true\n", "no command reaches a mutant"),
+        ("stage killed", "kill -9 $$\n", "was killed"),
+        (INSTRUMENT, "", "instrumented already"),
+    ] {
+        let output = mutation(directory.path(), arguments, input);
         assert!(!output.status.success());
         assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
     }
+}
+
+#[test]
+fn a_wrong_crate_root_changes_no_file_and_a_repeated_path_counts_once() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let (path, file) = (directory.path(), directory.path().join("main.rs"));
+    fs::write(&file, PROGRAM).expect("a writable directory");
+    let wrong = mutation(path, "instrument --crate-root lib.rs --mutants 9 main.rs", "");
+    assert!(!wrong.status.success());
+    assert_eq!(fs::read_to_string(&file).expect("the source"), PROGRAM);
+    assert!(mutation(path, &format!("{INSTRUMENT} ./main.rs ."), "").status.success());
+    let report = mutation(path, "report", "").stdout;
+    assert!(String::from_utf8_lossy(&report).contains("4 of 4 mutants"));
 }
