@@ -209,6 +209,8 @@ mod tests {
             "create an EtcdUser",
             "expect a drill passes",
             "step \"paused\"",
+            "restarts wait",
+            "somebody errs",
         ];
         for (row, sign) in signs.into_iter().enumerate() {
             let seeds = (1..=ROUND as u64 * 30).filter(|seed| row_of(*seed) == row);

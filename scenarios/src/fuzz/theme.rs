@@ -69,7 +69,7 @@ const WITH_TLS: Theme = Theme { tls: Some(true), may_switch_tls: false, ..USUAL 
 const WITHOUT_TLS: Theme = Theme { tls: Some(false), may_switch_tls: false, ..USUAL };
 
 /// How many there are: so many seeds are a round.
-pub(super) const ROUND: usize = 14;
+pub(super) const ROUND: usize = 16;
 
 static THEMES: [Theme; ROUND] = [
     // The cluster goes back to its backup in place.
@@ -147,6 +147,10 @@ static THEMES: [Theme; ROUND] = [
     Theme { aside: Some(Aside::Drills), waits_long: true, ..USUAL },
     // It is paused for longer than what was begun may take.
     Theme { middle: |story| Some(story.stay_paused()), fewest_members: 0, ..USUAL },
+    // Restarts wait for the user's approval for as long.
+    Theme { middle: |story| Some(story.await_approval()), ..USUAL },
+    // The user deletes all PVCs while their pods run.
+    Theme { middle: |story| Some(story.err(true)), ..USUAL },
 ];
 
 impl Theme {

@@ -1,6 +1,6 @@
 //! What a user does on a day on which he looks after his cluster.
 //!
-//! Owns: a pause, an edit that waits for the PodDisruptionBudget, and a CA rotation.
+//! Owns: a pause, edits that wait for an approval or the PodDisruptionBudget, and a CA rotation.
 //! Always holds: a wish to be left alone has stood for longer than what was begun may take, before there is anything to do.
 
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::scenario::{
     actions::{
         cluster::LIMIT_MEMORY,
         meddling::DELETE_AUTHORITY,
-        upkeep::{PAUSE, RESUME},
+        upkeep::{APPROVE, HOLD, PAUSE, RESUME},
     },
     slot::Value,
 };
@@ -46,6 +46,19 @@ impl Story {
         instructions.push(RESUME.once());
         self.settle(&mut instructions, true);
         Step { title: "paused".to_owned(), instructions }
+    }
+
+    /// An edit waits for the user's approval, and faults hit the rollout that follows.
+    pub(in crate::fuzz) fn await_approval(&mut self) -> Step {
+        let mut instructions = vec![HOLD.once()];
+        instructions.extend(until_it_counts());
+        // No other edit has this limit.
+        instructions.push(LIMIT_MEMORY.with([Value::Number(768)]));
+        instructions.extend(self.for_a_while());
+        instructions.push(APPROVE.once());
+        instructions.extend(self.strikes(2, Duration::from_secs(10), true, false));
+        self.settle(&mut instructions, true);
+        Step { title: "restarts wait".to_owned(), instructions }
     }
 
     /// An edit waits, since a member that is never the first to be restarted has a silent kubelet; the next step heals that.

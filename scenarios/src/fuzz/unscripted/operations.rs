@@ -17,7 +17,7 @@ use crate::{
 #[derive(Clone, Copy, Debug)]
 enum Operation {
     Edit,
-    /// An edit that the user takes back, often while the operator is still carrying it out.
+    /// An edit that the user reverts, often while the operator is still carrying it out.
     EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static Annotation),

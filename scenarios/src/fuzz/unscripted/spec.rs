@@ -178,7 +178,7 @@ impl Spec {
         })
     }
 
-    /// Corrects the mistake, starts a stopped cluster, and takes back a request to shrink the volumes.
+    /// Corrects the mistake, starts a stopped cluster, and reverts a request to shrink the volumes.
     pub(super) fn make_reachable(&mut self) -> Option<Yaml> {
         self.patch(|spec| {
             if spec.size() == 0 {
