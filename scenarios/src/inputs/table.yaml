@@ -58,7 +58,7 @@ fields:
   tls.clientCertificates: {valid: [true, false], latent: true}
   tls.dnsNames: {valid: [[etcd.example.org], [etcd.example.org, 192.0.2.7]], latent: true}
   tls.trustIssuerForClients: {valid: [true, false], odds: 0.03, latent: true}
-  tls.issuerRef: {needs: [tls.issuerRef.name], excludes: [tls.secretRef]}
+  tls.issuerRef: {needs: [tls.issuerRef.name], excludes: [tls.secretRef], latent: true}
   tls.issuerRef.name: {valid: [company], prepare: [issuer], odds: 0.03, latent: true}
   tls.issuerRef.kind: {valid: [Issuer], odds: 0.01, latent: true}
   tls.issuerRef.group: {valid: [cert-manager.io], odds: 0.01, latent: true}
@@ -266,7 +266,7 @@ actions:
   - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
   - {lines: [delete all volume claims], odds: 0.05}
 
-# Starts that lead to the planner rules and actions which random operations reach less than once in 500 seeds. One seed in
+# Prefixes that lead to the planner rules and actions which random operations reach less than once in 500 seeds. One seed in
 # ten begins with one of them. A test runs each, and checks that it reaches what it names.
 prefixes:
   - reaches: end a second cluster of the first member

@@ -46,6 +46,10 @@ impl Run<'_> {
                 self.skip(expectation, "the cluster is at a dead end");
                 Ok(())
             }
+            _ if self.oracles.is_creation_rejected && self.seen().is_err() => {
+                self.skip(expectation, "the API server rejected the creation of the cluster");
+                Ok(())
+            }
             Oracle::Recovers => self.recovers(expectation).await,
             Oracle::Converges => self.converges(expectation).await,
             Oracle::BackupSucceeds => self.backup_succeeds(expectation).await,

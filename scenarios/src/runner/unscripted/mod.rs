@@ -49,30 +49,33 @@ impl Run<'_> {
             _ if deed.is(&DELETE_CLAIMS) || deed.is(&DELETE_EXTERNAL) => self.note_destroyed(),
             _ => {}
         }
-        self.attempt(deed, async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
+        let act = async |user: &User, cluster: &Cluster| (deed.row.act)(user, cluster, deed).await;
+        let is_done = self.attempt(deed, act).await?;
         if matches!(deed.row.data, Data::Begins | Data::BeginsAgain | Data::Returns) {
+            self.oracles.is_creation_rejected = !is_done;
             self.request_new_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_ledger());
         }
         self.look().await
     }
 
-    /// Does something that Kubernetes or etcd may refuse in the cluster's current state.
+    /// Does something that Kubernetes or etcd may refuse in the cluster's current state. Returns whether it was done.
     async fn attempt(
         &mut self,
         line: &impl ToString,
         act: impl AsyncFn(&User, &Cluster) -> Result<(), WorldFailed>,
-    ) -> Result<(), Stopped> {
+    ) -> Result<bool, Stopped> {
         let done = self.patiently(async |user, cluster| match act(user, cluster).await {
             Err(refused @ (WorldFailed::Kubernetes { .. } | WorldFailed::Etcd(_))) => {
                 Ok(Some(refused))
             }
             other => other.map(|()| None),
         });
-        if let Some(refused) = done.await? {
+        let refused = done.await?;
+        if let Some(refused) = &refused {
             self.skip(line, &refused.to_string());
         }
-        Ok(())
+        Ok(refused.is_none())
     }
 
     /// Passes an observation to the oracles, and returns what they find.

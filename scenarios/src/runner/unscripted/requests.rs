@@ -41,6 +41,7 @@ impl Run<'_> {
             user.annotate(&cluster.name, key, Some(value.to_owned())).await
         })
         .await
+        .map(drop)
     }
 
     pub(super) async fn open_request(&mut self, kind: Kind, value: String, floor: Option<Floor>) {
