@@ -85,6 +85,8 @@ fn default(service: &mut Value) {
 
 /// Takes over what was given out before and the writer has left out.
 fn keep_allocated(service: &mut Value, live: &Value) {
+    drop_type_dependent_fields(&mut service["spec"], &live["spec"]);
+    let has_node_ports = has_node_ports(&service["spec"]);
     let spec = fields(&mut service["spec"]);
     if spec.get("type").is_some_and(|kind| *kind == "ExternalName") {
         return;
@@ -94,7 +96,7 @@ fn keep_allocated(service: &mut Value, live: &Value) {
             fill(spec, field, value.clone());
         }
     }
-    if spec.get("type") != live["spec"].get("type") {
+    if !has_node_ports {
         return;
     }
     for port in each(spec, "ports") {
@@ -102,6 +104,31 @@ fn keep_allocated(service: &mut Value, live: &Value) {
         let before = items(&live["spec"]["ports"]).find(same).and_then(|old| old.get("nodePort"));
         if let Some(number) = before.cloned() {
             port.entry("nodePort").or_insert(number);
+        }
+    }
+}
+
+fn has_node_ports(spec: &Value) -> bool {
+    spec["type"] == "NodePort" || spec["type"] == "LoadBalancer"
+}
+
+/// Removes the unchanged fields that the new type does not have (`dropTypeDependentFields` in the API server).
+fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
+    let loses_balancer = live["type"] == "LoadBalancer" && spec["type"] != "LoadBalancer";
+    let loses_node_ports = has_node_ports(live) && !has_node_ports(spec);
+    let spec = fields(spec);
+    for (field, is_lost) in [
+        ("allocateLoadBalancerNodePorts", loses_balancer),
+        ("loadBalancerClass", loses_balancer),
+        ("externalTrafficPolicy", loses_node_ports),
+    ] {
+        if is_lost && spec.get(field) == live.get(field) {
+            spec.remove(field);
+        }
+    }
+    for port in each(spec, "ports").filter(|_| loses_node_ports) {
+        if items(&live["ports"]).any(|old| old.get("nodePort") == port.get("nodePort")) {
+            port.remove("nodePort");
         }
     }
 }
@@ -302,4 +329,30 @@ fn cells(now: Timestamp, service: &Value) -> Vec<Value> {
         age::of(now, service),
         pairs(&spec["selector"]).into(),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The expected values are those of kube-apiserver 1.34.4.
+    #[test]
+    fn a_change_of_type_drops_the_fields_of_the_old_type() {
+        let live = json!({"spec": {
+            "type": "LoadBalancer", "allocateLoadBalancerNodePorts": true, "externalTrafficPolicy": "Cluster",
+            "ports": [{"port": 80, "nodePort": 30251}],
+        }});
+        let changed_to = |kind: &str| {
+            let mut service = live.clone();
+            service["spec"]["type"] = json!(kind);
+            keep_allocated(&mut service, &live);
+            service["spec"].take()
+        };
+        let ports = &live["spec"]["ports"];
+        assert_eq!(
+            changed_to("NodePort"),
+            json!({"type": "NodePort", "externalTrafficPolicy": "Cluster", "ports": ports})
+        );
+        assert_eq!(changed_to("ClusterIP"), json!({"type": "ClusterIP", "ports": [{"port": 80}]}));
+    }
 }
