@@ -16,6 +16,9 @@ use crate::{
     resources::{DEFAULTS_ANNOTATION, pod::CONTAINER, stateful_set::LARGEST_SPEC_SIZE},
 };
 
+/// Marks etcd's own defaults on a PVC, where a missing annotation only means that an earlier release created it.
+const ETCD_DEFAULTS: &str = "etcd";
+
 /// Adds what the spec leaves out.
 pub(super) fn complete(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
     if let Some(image) = image_in_use(cluster, desired, live) {
@@ -25,6 +28,8 @@ pub(super) fn complete(desired: &mut Desired, cluster: &EtcdCluster, live: &Live
     if desired.defaults != Defaults::Etcd {
         desired.options = desired.defaults.complete(&desired.options, volume(desired, live));
     }
+    let word = desired.defaults.word().unwrap_or(ETCD_DEFAULTS);
+    desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), word.to_owned());
     let size = largest_spec_size(desired, live);
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE.to_owned(), size.0);
 }
@@ -58,14 +63,17 @@ fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) ->
     is_it.then_some(image)
 }
 
-/// Either object may have been deleted by hand.
+/// The StatefulSet and the ConfigMap may have been deleted by hand, or with their cluster. The PVCs outlive them.
 fn defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
     let is_new = set.is_none() && config.is_none() && !cluster.has_begun();
     let word = set.and_then(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
     let word = word.or_else(|| config?.annotations().get(DEFAULTS_ANNOTATION).cloned());
-    match word {
+    let mut claims = live.claims.values().chain(live.left.values());
+    let on_claims = claims.find_map(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
+    match word.or(on_claims) {
+        Some(word) if word == ETCD_DEFAULTS => Defaults::Etcd,
         Some(word) => Defaults::of(&word),
         None if joins(cluster) => Defaults::Joined,
         None if is_new => Defaults::Bounded,
@@ -103,7 +111,11 @@ mod tests {
     use super::*;
     use crate::{
         observe::with_unseen,
-        resources::{config_map, stateful_set::stateful_set, template_hash},
+        resources::{
+            config_map,
+            stateful_set::{claim, stateful_set},
+            template_hash,
+        },
         validate::validate,
     };
 
@@ -247,6 +259,17 @@ mod tests {
                 annotations[LARGEST_SPEC_SIZE], expected,
                 "{spec}, {recorded:?}, {requested}"
             );
+        }
+    }
+
+    #[test]
+    fn retained_volumes_keep_the_defaults_of_their_data() {
+        let new = cluster(json!({}));
+        for defaults in [Defaults::Etcd, Defaults::Lasting, Defaults::Bounded, Defaults::Joined] {
+            let earlier = completed(&cluster(json!({"clusterID": "c"})), &objects(&new, defaults));
+            let retained = claim(&earlier, "data-0".to_owned(), &earlier.storage_size);
+            let live = LiveObjects { left: [(0, retained)].into(), ..LiveObjects::default() };
+            assert_eq!(completed(&new, &live).defaults, defaults);
         }
     }
 }
