@@ -96,8 +96,10 @@ impl InUse {
         let must_change = |pair: &Pair, signers: &Authorities, accepted: &[String]| {
             let signer = &signers.current;
             let is_accepted = wanted.members_know && accepted.contains(&signer.certificate);
+            // A renewal by the same CA needs no new trust, so it does not wait for restarts.
+            let is_renewal = leads_to(&pair.certificate, &signer.certificate);
             // Nobody accepts one that has ended, so another one can only help.
-            let may_change = is_accepted || expires(&pair.certificate)? <= wanted.now;
+            let may_change = is_accepted || is_renewal || expires(&pair.certificate)? <= wanted.now;
             Ok::<_, TlsFailed>(may_change && !pair.is_up_to_date(signer, wanted.now)?)
         };
         let client = |pair: &Pair, name| {

@@ -74,6 +74,19 @@ fn begun() -> (Signers, InUse) {
 }
 
 #[test]
+fn client_and_peer_certificates_are_renewed_while_a_restart_for_new_trust_waits() {
+    let (signers, first) = begun();
+    let next = first.next(&wanted(&signers, &names(), false, day(250))).expect("a step");
+    let pairs = |it: &InUse| [&it.operator, &it.user, &it.peer, &it.peer_client].map(Pair::clone);
+    for (old, new) in pairs(&first).iter().zip(pairs(&next)) {
+        assert!(
+            expires(&new.certificate).expect("a date") > expires(&old.certificate).expect("a date")
+        );
+    }
+    assert_all_trust_each_other(&first, &next);
+}
+
+#[test]
 fn certificates_are_renewed_in_time_and_nothing_else_changes() {
     let (signers, first) = begun();
     assert_eq!(settle(day(200), &first, &signers, None), first);
