@@ -113,6 +113,7 @@ impl Terms {
                 owned: true,
                 rendering: 0,
                 asks_for_restarts: false,
+                image: None,
             }),
             config: self.files(picture),
             membership: self.membership(picture),

@@ -114,8 +114,8 @@ fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> Et
             .then(|| Time(whole_seconds(now)))
             .or(previous.recovered_at.clone()),
         settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },
-        unused_approvals: previous.unused_approvals + u32::from(is_late(desired, observed)),
-        lost_at_index: lost_at_index(desired, observed),
+        unused_approvals: previous.unused_approvals + u32::from(is_late(desired, observed, now)),
+        lost_at_index: lost_at_index(desired, observed, now),
         logged_revision: observed.logged_revision,
         ..EtcdClusterStatus::default()
     }
@@ -292,6 +292,7 @@ pub fn refused(
     let mut status = previous.clone();
     let (reason, needs_attention) = match invalid {
         Invalid::CertificateAwaited(_) => ("CertificateAwaited", false),
+        Invalid::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
         _ => ("InvalidSpec", true),
     };
     let degraded = truth(DEGRADED, needs_attention, reason, invalid.to_string());
@@ -309,14 +310,14 @@ fn recoveries(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member
 
 /// Noted when the user is told how to approve a recovery, and again when an approval was for an outage before
 /// this one. Before that, a majority that falls silent during a look may agree on an entry more.
-fn lost_at_index(desired: &Desired, observed: &Observed) -> Option<u64> {
+fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
     let is_told = match observed.status.pending_approvals.as_slice() {
         [] => legacy::offers_recovery(&observed.status),
         approvals => approvals.iter().any(|it| it.annotation == RECOVERY_ANNOTATION),
     };
-    let known = known.filter(|_| is_told && !is_late(desired, observed));
+    let known = known.filter(|_| is_told && !is_late(desired, observed, now));
     known.or_else(|| last_index(observed)).filter(|_| silent)
 }
 

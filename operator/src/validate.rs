@@ -15,13 +15,13 @@ mod followed;
 use kube::ResourceExt;
 
 pub use crate::desired::Desired;
-pub(crate) use facts::{Facts, MemberSetup, desired};
+pub(crate) use facts::{Facts, MemberSetup, Release, desired};
 pub(crate) use followed::{BackedUp, Followed, followed, for_backups};
 
 use rustls::pki_types::ServerName;
 
 use crate::{
-    api::{EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_SIZE, TlsMode, TlsOptions},
+    api::{EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_SIZE, PAUSED, TlsMode, TlsOptions},
     defaults::Defaults,
     desired::{Downgrade, Listeners, Tls},
     identity::{Identity, MAINTENANCE_ANNOTATION, RECOVERY_ANNOTATION},
@@ -97,6 +97,9 @@ pub enum Invalid {
     /// The cluster begins once somebody has signed one.
     #[error("{0}")]
     CertificateAwaited(String),
+    /// The operator issues no certificates while the cluster is paused.
+    #[error("{0}: to have the operator issue certificates, remove the annotation {PAUSED}")]
+    PausedWithoutCertificates(String),
     /// The API server always sets these; their absence means that this object never was stored.
     #[error("metadata.{field} is missing: the object does not come from an API server")]
     Metadata {

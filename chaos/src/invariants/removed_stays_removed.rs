@@ -22,6 +22,8 @@ pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, Known>,
     /// Since when one that was removed serves by itself.
     alone: Spell,
+    /// When a quorum recovery began that has not added a member yet.
+    recovering_since: Option<Duration>,
 }
 
 #[derive(Default)]
@@ -44,6 +46,12 @@ impl Invariant for RemovedStaysRemoved {
         // The survivor of a quorum recovery may be a member that had not yet learned of its removal.
         if look.destructive_calls.iter().any(|call| call.act == Act::BeginsAnew) {
             self.clusters.clear();
+            self.recovering_since = Some(look.at);
+        }
+        // A recovery whose only member is destroyed has removed no member for good: the old ones have the best data left.
+        if self.recovering_since.is_some_and(|since| look.destroyed >= Some(since)) {
+            self.clusters.clear();
+            self.recovering_since = None;
         }
         self.is_listed_again(look).or_else(|| self.serves_alone(look))
     }
@@ -75,6 +83,9 @@ impl RemovedStaysRemoved {
             // That is not the membership, but the word of one who serves alone.
             return None;
         }
+        if known.members.len() == 1 && now.len() > 1 {
+            self.recovering_since = None;
+        }
         known.removed.extend(known.members.difference(&now));
         known.members = now;
         let back = known.removed.intersection(&known.members).next()?;
@@ -85,7 +96,10 @@ impl RemovedStaysRemoved {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{look, voter};
+    use crate::{
+        destructive_call::example::{done, holdings},
+        observation::example::{look, voter},
+    };
 
     #[test]
     fn an_id_that_comes_back_is_a_violation() {
@@ -122,5 +136,19 @@ mod tests {
         let member = lagging.pods[0].member.as_mut().expect("answers");
         member.list.as_mut().expect("tells").linearizable = false;
         assert_eq!(rule.judge(&lagging), None);
+    }
+
+    #[test]
+    fn old_members_may_return_only_if_the_survivor_of_a_recovery_was_destroyed() {
+        let judged = |destroyed: Option<Duration>| {
+            let mut rule = RemovedStaysRemoved::default();
+            let all = [voter(1), voter(2), voter(3)];
+            assert_eq!(rule.judge(&done(Act::BeginsAnew, holdings(3, 3, &[1, 2, 3]))), None);
+            assert_eq!(rule.judge(&look(2, 10, &all, &[1])), None);
+            assert_eq!(rule.judge(&look(3, 11, &[voter(1)], &[1])), None);
+            rule.judge(&Observation { destroyed, ..look(9, 12, &all, &[2, 3]) })
+        };
+        assert!(judged(None).is_some());
+        assert_eq!(judged(Some(Duration::from_secs(4))), None);
     }
 }

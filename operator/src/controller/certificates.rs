@@ -62,14 +62,15 @@ async fn known_or_new(
 ) -> Result<Certificates, ReconcileFailed> {
     let users = context.stores.users_of(&desired.identity);
     let users = users.as_deref().unwrap_or_default();
-    let had_tls = cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
+    let are_plain = peers.unwrap_or_default() == PeerConnections::Plain;
+    // The first members may be configured for TLS before the status says so.
+    let had_tls = !are_plain || cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
     if desired.deleting || desired.tls.is_none() && !had_tls {
         return Ok(Certificates::default());
     }
     let pods = context.stores.pods_of(&desired.identity);
     let accepted = pods.values().filter_map(|pod| pod.accepted.clone());
     let accepted: BTreeSet<String> = accepted.collect();
-    let are_plain = peers.unwrap_or_default() == PeerConnections::Plain;
     if desired.tls.is_none() && accepted.is_empty() && are_plain {
         return Ok(Certificates::default());
     }

@@ -66,7 +66,8 @@ impl Reconcile<'_> {
             let why = "the CustomResourceDefinition etcdclusters.etcd.etcd.io is that of an earlier release: apply the one of this release first";
             host.found = Err(why.to_owned());
         }
-        if let Some(setup) = other_setup(&self.progress.setup, desired, &observed) {
+        let now = context.backend.clock.now();
+        if let Some(setup) = other_setup(&self.progress.setup, desired, &observed, now) {
             self.progress.setup = setup;
             self.progress.certificates = None;
             self.progress.pods = looked_afresh.then_some(observed.pods);

@@ -3,12 +3,17 @@
 //! Owns: seeing that it is another way than the one by which they were looked at.
 //! Always holds: it is told by the members, not by the spec.
 
+use jiff::Timestamp;
+
 use crate::{
     api::PeerConnections,
     desired::Listeners,
     etcd::Member,
     observe::Observed,
-    plan::is_prepared,
+    plan::{
+        effective::{Effective, choose},
+        is_prepared,
+    },
     report,
     validate::{Desired, MemberSetup},
 };
@@ -18,15 +23,21 @@ pub(crate) fn other_setup(
     known: &MemberSetup,
     desired: &Desired,
     observed: &Observed,
+    now: Timestamp,
 ) -> Option<MemberSetup> {
+    let held = match choose(desired, observed, now) {
+        Effective::PendingOn(release) if known.held.is_none() => Some(release),
+        _ => None,
+    };
     let (addresses, is_prepared) =
         (other_addresses(desired, observed), is_prepared(desired, observed));
     let known_ones = (known.domain.as_str(), known.peers);
     let (domain, peers) = addresses.map_or(known_ones, |(domain, peers)| (domain, Some(peers)));
-    (addresses.is_some() || is_prepared).then(|| MemberSetup {
+    (addresses.is_some() || is_prepared || held.is_some()).then(|| MemberSetup {
         domain: domain.to_owned(),
         peers,
         may_go_back: known.may_go_back || is_prepared,
+        held: held.or_else(|| known.held.clone()),
     })
 }
 

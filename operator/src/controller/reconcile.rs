@@ -130,7 +130,9 @@ async fn refuse(
     }
     Ok(match invalid {
         Invalid::CertificateAwaited(_) => Requeue::requeue(SIGNED_SOON),
-        Invalid::Certificates(_) => Requeue::requeue(context.options.look_every),
+        Invalid::Certificates(_) | Invalid::PausedWithoutCertificates(_) => {
+            Requeue::requeue(context.options.look_every)
+        }
         _ => Requeue::await_change(),
     })
 }

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     execute::{Executor, Outcome, WriteFailed},
     observe::{Objects, Observed},
-    plan::{Action, Plan, Waiting, audit::audit, plan},
+    plan::{Action, Plan, Waiting, asked_before_restore, audit::audit, plan},
     report,
 };
 
@@ -129,6 +129,7 @@ impl Reconcile<'_> {
         }
         let (executor, observed) = (self.executor(), &look.observed);
         let asked = plan.asked_before_a_stop(self.desired, observed);
+        let asked = asked.into_iter().chain(asked_before_restore(plan, observed));
         if executor.ask_all(asked, Instant::now(), observed).await?.is_err() {
             return Ok(Outcome::Nothing);
         }

@@ -64,7 +64,7 @@ pub async fn explain(
     let look = Look { backend, stores, clusters: filled(drill), followed, certificates };
     let setup = MemberSetup::recorded(&look.followed.cluster, domain);
     let (mut desired, mut observed) = look.at(&setup).await?;
-    if let Some(setup) = other_setup(&setup, &desired, &observed) {
+    if let Some(setup) = other_setup(&setup, &desired, &observed, backend.clock.now()) {
         (desired, observed) = look.at(&setup).await?;
     }
     let plan = plan(&desired, &observed, backend.clock.now());

@@ -328,6 +328,8 @@ pub struct StatefulSetView {
     pub terminating: bool,
     /// Hash of its pod template.
     pub template: Option<String>,
+    /// The etcd image in its pod template.
+    pub image: Option<String>,
     /// Whether its controller has seen all that it says.
     pub up_to_date: bool,
     /// Whether this cluster owns it: a StatefulSet of the same name may be somebody else's.

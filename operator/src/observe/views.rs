@@ -9,7 +9,9 @@ use jiff::Timestamp;
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
-        core::v1::{ContainerState, ContainerStatus, PersistentVolumeClaim, Pod, PodStatus},
+        core::v1::{
+            ContainerState, ContainerStatus, PersistentVolumeClaim, Pod, PodSpec, PodStatus,
+        },
     },
     apimachinery::pkg::api::resource::Quantity,
 };
@@ -72,7 +74,7 @@ fn pod(pod: &Pod) -> PodView {
             .map_or(0, |container| u32::try_from(container.restart_count).unwrap_or(0)),
         last_exit: container.and_then(last_exit),
         template: pod.annotations().get(TEMPLATE_HASH).cloned(),
-        image: image(pod),
+        image: image(pod.spec.as_ref()),
         rendering: rendering::rendering_in(pod.metadata.annotations.as_ref()),
         tls: pod.annotations().get(tls::MODE).map(|it| tls::mode(it)),
         peers: tls::listeners(pod.annotations().get(tls::PEERS)),
@@ -85,8 +87,8 @@ fn pod(pod: &Pod) -> PodView {
     }
 }
 
-fn image(pod: &Pod) -> Option<String> {
-    let mut containers = pod.spec.as_ref()?.containers.iter();
+fn image(spec: Option<&PodSpec>) -> Option<String> {
+    let mut containers = spec?.containers.iter();
     containers.find(|it| it.name == CONTAINER)?.image.clone()
 }
 
@@ -208,6 +210,7 @@ pub(super) fn stateful_set(set: &StatefulSet, identity: &Identity) -> StatefulSe
         terminating: set.metadata.deletion_timestamp.is_some(),
         template: template
             .and_then(|metadata| metadata.annotations.as_ref()?.get(TEMPLATE_HASH).cloned()),
+        image: image(spec.and_then(|spec| spec.template.spec.as_ref())),
         up_to_date: seen >= set.metadata.generation,
         owned: owned(set, identity),
         rendering: rendering::rendering(set),

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::recover::has_lost_its_survivor;
 use crate::{
     api::{AVAILABLE, EtcdClusterStatus, QUORUM_LOST},
     etcd::Member,
@@ -36,12 +37,13 @@ pub(super) fn right_word(status: &EtcdClusterStatus) -> Option<String> {
 }
 
 /// Whether the user's word is one for an outage that is over: it came when a majority answered again,
-/// or another outage has begun since, while nobody looked.
-pub(crate) fn is_late(desired: &Desired, observed: &Observed) -> bool {
+/// or another outage has begun since, while nobody looked. An approval also ends when its survivor loses its data.
+pub(crate) fn is_late(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     let recovers = |member: &Member| desired.identity.recovery_of_name(&member.name).is_some();
     let over = match observed.membership.members() {
         Some(members) => desired.size > 0 && !members.iter().any(recovers),
-        None => !is_told(observed) && is_another_outage(observed),
+        None if is_told(observed) => has_lost_its_survivor(desired, observed, now),
+        None => is_another_outage(observed),
     };
     over && desired.recovery_token.is_some()
         && desired.recovery_token == right_word(&observed.status)

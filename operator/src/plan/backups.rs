@@ -7,7 +7,7 @@
 
 use jiff::Timestamp;
 
-use super::{BackupReason, Plan, Task, Waiting, follow, is_closed};
+use super::{BackupReason, Plan, Task, Waiting, follow, is_closed, restore};
 use crate::{
     agent::LATEST_TARGET,
     backup::{DrillStep, drill, due},
@@ -35,7 +35,7 @@ pub(super) fn tasks(
     let all = [
         for_drill(desired, observed, plan, now),
         stop_restore(observed),
-        discard_restored_data(observed),
+        discard_restored_data(desired, observed),
         before_restore(desired, observed, plan),
         // One that is made now would be old when the window opens.
         backups.filter(|_| !is_closed(desired, observed, now)).and_then(before_upgrade),
@@ -53,12 +53,16 @@ fn stop_restore(observed: &Observed) -> Option<Task> {
 }
 
 /// A restore skips the download if the PVC already has its target. `@latest` moves on once the old cluster serves again.
-fn discard_restored_data(observed: &Observed) -> Option<Task> {
-    let Membership::Known { cluster_id, .. } = &observed.membership else { return None };
+fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
-    let is_outdated = claim.restored.as_deref() == Some(LATEST_TARGET)
-        && claim.replaces == Some(format!("{cluster_id:x}"));
-    is_outdated.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
+    let is_useless = match &observed.membership {
+        Membership::Known { cluster_id, .. } => {
+            claim.restored.as_deref() == Some(LATEST_TARGET)
+                && claim.replaces == Some(format!("{cluster_id:x}"))
+        }
+        _ => !desired.paused && restore::has_lost_restored_data(desired, observed),
+    };
+    is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
 /// What is there is backed up before another backup is restored in its place, to the store that has that one.

@@ -12,12 +12,20 @@ use crate::{
     validate::Desired,
 };
 
+/// Whether a member trusts only CAs whose keys are gone, so that it rejects every new client.
+pub(super) fn locks_clients_out(observed: &Observed) -> bool {
+    observed.pods.values().any(|pod| is_locked(observed, pod))
+}
+
+fn is_locked(observed: &Observed, pod: &PodView) -> bool {
+    let mut useless = observed.certificates.iter().flat_map(|it| &it.useless);
+    !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
+}
+
 /// Restarts one of them.
 pub(super) fn renew(desired: &Desired, observed: &Observed) -> Option<Action> {
-    let useless = &observed.certificates.as_ref()?.useless;
-    let is_locked = |pod: &PodView| pod.accepted.as_ref().is_some_and(|it| useless.contains(it));
     let mut pods = observed.pods.iter().rev();
-    let (ordinal, pod) = pods.find(|(_, pod)| is_locked(pod) && !pod.terminating)?;
+    let (ordinal, pod) = pods.find(|(_, pod)| is_locked(observed, pod))?;
     let mut others = observed.pods.iter().filter(|(other, _)| *other != ordinal);
     let came_back = |pod: &PodView| pod.accepted == desired.accepted;
     let replicas = usize::try_from(observed.stateful_set.as_ref()?.replicas).ok()?;

@@ -125,7 +125,7 @@ fn has_stopped(pod: &PodView) -> bool {
 }
 
 /// Whether the file that a new pod reads has its member stopped.
-fn is_told(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+pub(super) fn is_told(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     let name = member_config::file_name(&desired.identity, ordinal);
     let file = observed.config.as_ref().and_then(|files| files.get(&name));
     file.is_some_and(|file| member_config::is_stopped(file))

@@ -10,7 +10,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Plan, Waiting, fence, first_trouble, quorum, recover, refused_pod, restore,
+    Plan, Question, Waiting, evacuate, fence, first_trouble, quorum, recover, refused_pod, restore,
     rollout::unavailable_since, take_back,
 };
 use crate::{
@@ -22,6 +22,7 @@ use crate::{
     identity::RESTORE_ANNOTATION,
     legacy,
     observe::{First, Membership, Observed, has_begun},
+    resources::stateful_set::DISCARDED,
     validate::Desired,
 };
 
@@ -56,7 +57,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     }
     let source = approved(desired, observed)?;
     if runs {
-        return Some(Plan { replicas: Some(0), ..restore::waiting(None, None, false) });
+        return Some(stop(desired, observed));
     }
     if let Some(trouble) = in_the_way(desired, observed) {
         let since = unavailable_since(&observed.status);
@@ -78,6 +79,21 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
         (None, true) => start(desired, observed, now),
         (None, false) => restore::again(Some(restore::Restoring::Fetch), observed),
     }))
+}
+
+/// Stops all members. After a failed start, the old configuration comes back, so that the user can still withdraw the request.
+fn stop(desired: &Desired, observed: &Observed) -> Plan {
+    let claim = observed.claims.get(&0);
+    let is_retry = claim.is_some_and(|it| it.restored.as_deref() == Some(DISCARDED))
+        && !observed.membership.is_confirmed();
+    let config = Some(recover::recorded(desired, observed)).filter(|it| is_retry && !it.is_empty());
+    Plan { config, replicas: Some(0), ..restore::waiting(None, None, false) }
+}
+
+/// What to ask the API server before a serving cluster stops for a restore: the caches may not show a deleted PVC yet.
+pub(crate) fn asked_before_restore(plan: &Plan, observed: &Observed) -> Option<Question> {
+    let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
+    (stops && observed.membership.is_confirmed()).then_some(Question::MayStop)
 }
 
 /// Members that take longer to stop have a problem, or their nodes have.
@@ -131,6 +147,12 @@ fn unfit(desired: &Desired, observed: &Observed, source: &RestoreSource) -> Opti
     if runs && fence::is_anybody(desired, observed) {
         let why = "a member is stopped by the annotation etcd.etcd.io/fenced, and its volume would not stay as it is: remove the annotation first";
         return Some(why.to_owned());
+    }
+    let serves = runs && observed.membership.is_confirmed();
+    if let Some(member) = evacuate::going(desired, observed).filter(|_| serves) {
+        return Some(format!(
+            "the PVC of {member} was deleted, and stopping its pod would delete its data: the member is replaced first"
+        ));
     }
     if has_others {
         let why = "the cluster has members that somebody else runs, which would go on as they are: remove them first";

@@ -8,16 +8,9 @@ use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 
 use super::{Waiting, rollout::is_outdated};
 use crate::{
-    api::WindowState,
-    etcd::MemberReport,
-    identity::MAINTENANCE_ANNOTATION,
-    observe::{Observed, PodView},
-    resources::stateful_set::RENDERING,
-    validate::Desired,
+    api::WindowState, etcd::MemberReport, identity::MAINTENANCE_ANNOTATION, observe::Observed,
+    resources::stateful_set::RENDERING, validate::Desired,
 };
-
-/// A pod that takes longer to start may lack what waits.
-const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
 /// For how long an approval counts.
 const APPROVED_FOR: SignedDuration = SignedDuration::from_hours(24);
@@ -29,29 +22,18 @@ pub(crate) fn is_closed(desired: &Desired, observed: &Observed, now: Timestamp) 
 
 /// Where a database is full, what gives it room is a repair, and waits for no window.
 fn state(desired: &Desired, observed: &Observed, now: Timestamp) -> WindowState {
-    match &desired.maintenance {
-        Some(windows)
-            if !is_approved(desired, now)
-                && !observed.all_reports().any(MemberReport::has_space_alarm) =>
-        {
-            windows.at(now)
-        }
-        _ => WindowState::Open,
-    }
+    let is_full = observed.all_reports().any(MemberReport::has_space_alarm);
+    if is_full { WindowState::Open } else { window(desired, now) }
 }
 
-/// Whether pods are still made as before, so that one which is made anew meanwhile, as in a drain, brings nothing along that
-/// waits. What Kubernetes cannot start like this may be cured by it.
-pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
-    let is_stuck = |pod: &PodView| {
-        let trouble = pod.trouble.as_deref().unwrap_or_default();
-        let starts = ["", "ContainerCreating", "PodInitializing"];
-        let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= STARTS_WITHIN);
-        !pod.running && !pod.terminating && is_late && !starts.contains(&trouble)
-    };
-    !observed.pods.is_empty()
-        && is_closed(desired, observed, now)
-        && !observed.pods.values().any(is_stuck)
+/// Whether neither a window nor an approval allows maintenance now.
+pub(super) fn is_outside_window(desired: &Desired, now: Timestamp) -> bool {
+    window(desired, now) != WindowState::Open
+}
+
+fn window(desired: &Desired, now: Timestamp) -> WindowState {
+    let windows = desired.maintenance.as_ref().filter(|_| !is_approved(desired, now));
+    windows.map_or(WindowState::Open, |windows| windows.at(now))
 }
 
 /// Why `what` is not done now, if healthy members are to be left alone.

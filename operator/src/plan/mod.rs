@@ -18,6 +18,7 @@ mod damage;
 mod database_format;
 mod distrust;
 mod downgrade;
+pub(crate) mod effective;
 mod evacuate;
 mod fence;
 mod follow;
@@ -63,7 +64,7 @@ pub(crate) use downgrade::is_prepared;
 pub(crate) use evacuate::going;
 pub use gate::{Gate, Refusal};
 pub(crate) use grow::LEARNER_DEADLINE;
-pub(crate) use in_place::successor;
+pub(crate) use in_place::{asked_before_restore, successor};
 pub use loss::{Loss, Survivor};
 pub(crate) use maintenance::is_closed;
 pub use pending_approvals::Approval;
@@ -129,7 +130,7 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let plan = for_members(desired, observed, now);
     let mut tasks = backups::tasks(desired, observed, &plan, now);
     tasks.extend(founder::refresh_config(desired, observed, now));
-    let keeps_template = maintenance::keeps_template(desired, observed, now);
+    let keeps_template = effective::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // A pod that is made as before reads what it could read before.

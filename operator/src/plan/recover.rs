@@ -26,8 +26,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     Action, Cluster, Loss, Plan, Restart, Step, Survivor, Waiting,
     approval::{is_another_outage, right_word, silent_long_enough},
-    fence, first_trouble, others, quorum,
+    damage, fence, first_trouble, others, quorum,
     recovery_advice::{Advice, advice},
+    rollout,
 };
 use crate::{
     observe::{ClaimView, Observed},
@@ -53,7 +54,14 @@ pub(super) const DOOMED: &str = "its volume claim was deleted, and its data goes
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
     let begun = begun(desired, observed);
-    if let Some((ordinal, id)) = begun {
+    if let Some((ordinal, _)) = begun.filter(|_| has_lost_its_survivor(desired, observed, now)) {
+        // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
+        if desired.recovery_token == right_word(&observed.status) {
+            let member = desired.identity.member(ordinal);
+            let trouble = Some(observed.silence(ordinal));
+            return Plan::wait(Waiting::Recovering { member, trouble });
+        }
+    } else if let Some((ordinal, id)) = begun {
         let earlier = earlier_pod(observed);
         let mut plan = start_alone(desired, observed, ordinal, id, earlier);
         plan.replicas = Some(replicas.max(ordinal + 1));
@@ -114,6 +122,18 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
     }
 }
 
+/// Whether the member that an approved recovery starts from has lost its data, so that the recovery can never finish.
+pub(super) fn has_lost_its_survivor(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
+    let is_lost = |(ordinal, id)| {
+        observed.report_of(id).is_none() && damage::of(observed, ordinal, id, now).is_some()
+    };
+    begun(desired, observed).is_some_and(is_lost)
+}
+
 /// Stage 1: nobody but the survivor may start, and that one alone.
 fn start_alone(
     desired: &Desired,
@@ -154,11 +174,16 @@ fn restart_to_force(
     now: Timestamp,
 ) -> Option<Action> {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
-    let ran = now.duration_since(pod.started?);
-    let is_old = match observed.report_of(id) {
-        Some(report) => report.leader.is_none() && ran >= LEADS_WITHIN,
+    let ran = pod.started.map(|started| now.duration_since(started));
+    let is_old = match (observed.report_of(id), ran) {
+        (Some(report), Some(ran)) => report.leader.is_none() && ran >= LEADS_WITHIN,
         // It would serve if it had read the file; a large log may take a while to be read.
-        None => earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVES_WITHIN),
+        (None, Some(ran)) => {
+            earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVES_WITHIN)
+        }
+        // The configuration may need something that only the current pod template has, such as a mount.
+        (None, None) => rollout::predates_template(observed, pod),
+        (Some(_), None) => false,
     };
     is_old.then(|| Action::RestartPod {
         ordinal,

@@ -9,15 +9,15 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Plan, Waiting, bootstrap, first_trouble};
+use super::{Plan, Waiting, bootstrap, damage, first_trouble};
 use crate::{
     agent::Done,
     api::RestorePhase,
     desired::RestoreSource,
     legacy,
-    observe::{AgentPod, AgentState, ClaimView, Observed},
+    observe::{AgentPod, AgentState, ClaimView, Observed, has_begun},
     quantity,
-    resources::member_config,
+    resources::{member_config, stateful_set::DISCARDED},
     validate::Desired,
 };
 
@@ -64,7 +64,7 @@ const PAUSE_AT_MOST: SignedDuration = SignedDuration::from_mins(5);
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let view = observed.restore.as_ref();
     let pod = view.and_then(|view| view.pod.as_ref());
-    if bootstrap::restored(observed).is_some() {
+    if bootstrap::restored(observed).is_some_and(|backup| backup != DISCARDED) {
         return match pod {
             Some(pod) => tidy(pod, now),
             None => start(desired, observed),
@@ -92,6 +92,20 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
         None => again(Some(Restoring::Fetch), observed),
         Some(pod) => follow(pod, observed, now),
     }
+}
+
+/// Whether the first member exits because the restored data is missing or damaged. The backup is then restored again.
+pub(super) fn has_lost_restored_data(desired: &Desired, observed: &Observed) -> bool {
+    let is_starting = has_begun(&desired.identity, observed)
+        || bootstrap::restored(observed).is_some_and(|backup| backup != DISCARDED);
+    // A single failure may be a volume that was mounted late.
+    let pod =
+        observed.pods.get(&0).filter(|pod| !pod.running && !pod.terminating && pod.restarts > 0);
+    let has_source = observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
+    is_starting
+        && has_source
+        && observed.answer_of(0).is_none()
+        && pod.and_then(damage::words).is_some_and(|words| words.tell_of_a_loss())
 }
 
 /// The next try. Until one succeeds, what the last one has failed for stays of interest.

@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Action, Cluster, Restart, Step, Waiting, approval, cluster::CLOSE_ENOUGH, database_format,
-    maintenance, moves, others, waiting::rollout_of,
+    effective, maintenance, moves, others, waiting::rollout_of,
 };
 use crate::{
     api::{AVAILABLE, EtcdClusterStatus, RESUMING, STOPPED},
@@ -41,11 +41,41 @@ pub(super) fn restart_broken(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     };
     let found = cluster.members.iter().find(|(ordinal, member)| {
         let pod = observed.pods.get(*ordinal);
-        pod.is_some_and(|pod| is_outdated(desired, pod) && useless(**ordinal, member, pod))
+        pod.is_some_and(|pod| {
+            is_outdated(desired, pod)
+                && useless(**ordinal, member, pod)
+                && restart_helps(desired, observed, pod, now)
+        })
     });
     match found {
-        Some((ordinal, _)) => begin(desired, observed, *ordinal),
+        Some((ordinal, _)) => repair(desired, observed, *ordinal, now),
         None => Step::Settled,
+    }
+}
+
+/// While the live template stays, a new pod only helps a member that did not start from that template and its configuration.
+fn restart_helps(desired: &Desired, observed: &Observed, pod: &PodView, now: Timestamp) -> bool {
+    pod.misconfigured
+        || pod.restart_asked
+        || predates_template(observed, pod)
+        || !effective::keeps_template(desired, observed, now)
+}
+
+/// Whether the StatefulSet controller would create this pod from another template now.
+pub(super) fn predates_template(observed: &Observed, pod: &PodView) -> bool {
+    let set = observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating);
+    set.is_some_and(|set| set.template != pod.template)
+}
+
+/// Restarts a broken member with the effective template, which need not be the one that the spec asks for.
+fn repair(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> Step {
+    let set = observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating);
+    let is_kept = set.is_some() && effective::keeps_template(desired, observed, now);
+    match observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) {
+        Some(pod) => {
+            Step::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why: Restart::Outdated })
+        }
+        None => begin(desired, observed, ordinal),
     }
 }
 
@@ -63,8 +93,12 @@ pub(super) fn restart_broken_blindly(
         is_outdated(desired, pod)
             && !runs_unseen(observed, **ordinal, pod)
             && (!pod.running || broken(observed, **ordinal, now))
+            && restart_helps(desired, observed, pod, now)
     })?;
-    restart(desired, observed, *ordinal)
+    match repair(desired, observed, *ordinal, now) {
+        Step::Act(action) => Some(action),
+        Step::Wait(_) | Step::Settled => None,
+    }
 }
 
 /// Restarts an outdated pod, once its successor would be made from the new template.

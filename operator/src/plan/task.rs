@@ -41,7 +41,7 @@ pub enum Task {
         /// Its UID.
         uid: String,
     },
-    /// Mark the data that a withdrawn `@latest` restore has left on the first member's PVC, so that no later restore uses it.
+    /// Mark the restored data on the first member's PVC as unusable: it is damaged, or left by a withdrawn `@latest` restore.
     DiscardRestoredData {
         /// UID of the PVC.
         claim: String,
@@ -122,7 +122,7 @@ impl fmt::Display for Task {
                 write!(f, "annotate pod {pod}: its configuration file has changed")
             }
             Self::DiscardRestoredData { .. } => f.write_str(
-                "annotate the first member's PVC: the data of a withdrawn restore is out of date",
+                "annotate the first member's PVC: its restored data is out of date or damaged",
             ),
             Self::RecordDrill(_) => f.write_str("update status.backup.drill"),
             Self::EndDrill { cluster, .. } => {

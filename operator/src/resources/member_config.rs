@@ -170,7 +170,7 @@ const OF_THE_MEMBER: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// The same files for members that are set up as those with the live ones. Who begins anew gets what is wanted.
+/// The same files with the settings of the `live` ones, for members whose pod template stays as it is.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,
@@ -178,13 +178,10 @@ pub fn with_live_settings(
 ) -> BTreeMap<String, String> {
     let as_before = |(name, wanted): (String, String)| {
         let model = live.get_key_value(&name).or_else(|| live.first_key_value());
-        let is_special = forces_new_cluster(&wanted) || earlier_pod(&wanted).is_some();
-        let is_stopped = is_stopped(&wanted);
-        let text = match model.filter(|_| !is_special) {
+        let text = match model {
             Some((model, text)) => set_up_like(&wanted, &name, text, model),
             None => wanted,
         };
-        let text = if is_stopped { stopped(&text) } else { text };
         (name, text)
     };
     files.into_iter().map(as_before).collect()
@@ -202,7 +199,8 @@ fn set_up_like(wanted: &str, name: &str, live: &str, model: &str) -> String {
             None => format!("{}\n", line.replace(&host(model), &host(name))),
         }
     });
-    lines.collect()
+    let own = wanted.lines().filter(|line| is_for_one(line)).map(|line| format!("{line}\n"));
+    lines.chain(own).collect()
 }
 
 /// Name of a member's file in the ConfigMap.

@@ -78,9 +78,12 @@ pub(crate) fn restored_claim(
     annotated(uid, revision, annotations)
 }
 
+/// The value of [`RESTORED`] that matches no restore target.
+pub(crate) const DISCARDED: &str = "@withdrawn";
+
 /// The change that makes the restored data on a PVC match no restore target.
 pub(crate) fn discarded_claim(uid: &str, revision: &str) -> Value {
-    annotated(uid, revision, json!({RESTORED: "@withdrawn"}))
+    annotated(uid, revision, json!({RESTORED: DISCARDED}))
 }
 
 /// The annotation of a claim with the time since which it belongs to another cluster than the one it was made for.

@@ -22,6 +22,7 @@ use crate::{
         template_hash,
     },
     tls::Certificates,
+    version::EtcdVersion,
 };
 
 /// How members are set up. Members have the last word on it; until they are asked, the status has.
@@ -33,6 +34,15 @@ pub(crate) struct MemberSetup {
     pub(crate) peers: Option<PeerConnections>,
     /// Whether their databases are ready for the earlier minor release that is wanted.
     pub(crate) may_go_back: bool,
+    /// The release that they stay on during a repair, although the spec names another.
+    pub(crate) held: Option<Release>,
+}
+
+/// An etcd version and its image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Release {
+    pub(crate) version: EtcdVersion,
+    pub(crate) image: String,
 }
 
 impl MemberSetup {
@@ -45,6 +55,7 @@ impl MemberSetup {
             domain: domain_of(cluster).unwrap_or(domain).to_owned(),
             peers: told.or(has_begun.then_some(PeerConnections::Plain)),
             may_go_back: false,
+            held: None,
         }
     }
 }
@@ -70,6 +81,9 @@ pub(crate) fn desired(followed: &Followed<'_>, facts: &Facts<'_>) -> Result<Desi
     let mut desired = followed.tell(checked(cluster, &setup.domain)?);
     desired.identity.volumes.clone_from(&facts.live.volumes);
     complete(&mut desired, cluster, facts.live);
+    if let Some(Release { version, image }) = setup.held.clone() {
+        (desired.version, desired.image) = (version, image);
+    }
     keep_certificates(&mut desired, facts);
     if let Some(certificates) = facts.certificates {
         if desired.tls.is_some() && certificates.client.is_none() {
@@ -106,6 +120,8 @@ fn may_do_without(cluster: &EtcdCluster, certificates: &Certificates) -> Result<
     let why = certificates.state.as_ref().and_then(|it| it.trouble.clone()).unwrap_or_default();
     Err(if certificates.is_awaited {
         Invalid::CertificateAwaited(why)
+    } else if cluster.is_paused() {
+        Invalid::PausedWithoutCertificates(why)
     } else {
         Invalid::Certificates(why)
     })

@@ -3,10 +3,12 @@
 mod backups;
 mod copies;
 mod downgrade;
+mod effective;
 mod explain;
 mod fence;
 mod founder;
 mod guards;
+mod lost_on_the_way;
 mod others;
 mod peers;
 mod properties;

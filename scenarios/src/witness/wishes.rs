@@ -13,7 +13,7 @@ use serde_json::Value;
 use simulator::{
     kubernetes::api::{
         ApiServer,
-        resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
+        resource::{PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS},
     },
     world::{Outgoing, Side},
 };
@@ -100,6 +100,17 @@ fn is_well(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(name(it) == pod && is_asked(it)))
+        && !members.iter().any(|it| has_lost_its_certificates(api, it))
+}
+
+/// Whether the TLS Secret that a pod started with was deleted. Its member is ready, but rejects every new client.
+fn has_lost_its_certificates(api: &ApiServer, pod: &Value) -> bool {
+    let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    let volume = volumes.find(|it| it["name"] == "tls");
+    let created = |it: &Value| it["metadata"]["creationTimestamp"].as_str().map(str::to_owned);
+    volume.and_then(|it| it["secret"]["secretName"].as_str()).is_some_and(|name| {
+        api.get(&SECRETS, NAMESPACE, name).is_none_or(|secret| created(&secret) > created(pod))
+    })
 }
 
 #[cfg(test)]

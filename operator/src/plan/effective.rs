@@ -1,0 +1,127 @@
+//! Chooses the spec that the pod template and the members' configuration are rendered from.
+//!
+//! An edit that needs restarts is *pending* until the maintenance window opens, and a minor upgrade also until its backup is
+//! complete. Meanwhile the *applied* settings stay in the StatefulSet and the ConfigMap, so that a pod that is evicted or
+//! crashes comes back unchanged. A repair never waits, but it never changes the etcd version either.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{damage, distrust, fence, maintenance};
+use crate::{
+    etcd::MemberReport,
+    observe::{Observed, PodView},
+    validate::{Desired, Release, release, repository},
+    version::EtcdVersion,
+};
+
+/// A pod that takes longer to start may need the pending edit.
+const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(1);
+
+/// The spec that new pods get.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Effective {
+    /// The settings that the StatefulSet and the ConfigMap already have.
+    Applied,
+    /// The current spec.
+    Pending,
+    /// The current spec, except that members stay on this release.
+    PendingOn(Release),
+}
+
+pub(crate) fn choose(desired: &Desired, observed: &Observed, now: Timestamp) -> Effective {
+    let is_outside_window = maintenance::is_outside_window(desired, now);
+    let held = running_release(desired, observed)
+        .filter(|running| is_outside_window || awaits_backup(desired, observed, running.version));
+    let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
+    let waits = is_outside_window || held.is_some();
+    if waits && is_applied && !needs_repair(desired, observed, now) {
+        return Effective::Applied;
+    }
+    held.map_or(Effective::Pending, Effective::PendingOn)
+}
+
+/// Whether the live pod template stays. For [`Effective::PendingOn`], the controller plans again with that release.
+pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    choose(desired, observed, now) != Effective::Pending
+}
+
+/// The release that members run, if the spec names another one and the change has not begun.
+fn running_release(desired: &Desired, observed: &Observed) -> Option<Release> {
+    let version: EtcdVersion = observed.status.version.as_ref()?.parse().ok()?;
+    let wanted = desired.version;
+    let mut recorded = observed.status.members.iter().filter_map(|it| it.version.as_ref());
+    // The spec names an earlier minor release here only once etcd has prepared the databases for it.
+    if wanted == version
+        || version.is_later_minor_than(wanted)
+        || recorded.any(|it| *it == wanted.to_string())
+    {
+        return None;
+    }
+    let template = observed.stateful_set.iter().filter_map(|set| set.image.as_ref());
+    let pods = observed.pods.values().filter_map(|pod| pod.image.as_ref());
+    let images: Vec<&String> = pods.chain(template).collect();
+    // A member may have started on a later minor release unobserved, and etcd cannot go back from there by a restart.
+    let has_begun = |image: &&String| {
+        release(image).is_some_and(|it| it == wanted || it.is_later_minor_than(version))
+    };
+    if images.iter().any(has_begun) {
+        return None;
+    }
+    // A custom tag or a digest cannot be derived from the version.
+    let in_use = images.into_iter().find(|it| release(it).is_none_or(|it| it == version));
+    let image = in_use.filter(|it| !is_plain_tag(it, version)).cloned();
+    let image = image.unwrap_or_else(|| format!("{}:v{version}", repository(&desired.image)));
+    Some(Release { version, image })
+}
+
+fn is_plain_tag(image: &str, version: EtcdVersion) -> bool {
+    image.ends_with(&format!(":v{version}"))
+}
+
+/// Whether the change is a minor upgrade whose backup is not complete.
+fn awaits_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
+    // A cluster without quorum cannot be backed up, and the snapshot to restore may need the later release.
+    let is_restoring = observed.restore.is_some() && !observed.membership.is_confirmed();
+    let is_missing = observed.backups.as_ref().is_some_and(|it| it.before_upgrade.is_some());
+    // Backups are not observed while the cluster is scaled to 0.
+    desired.version.is_later_minor_than(running)
+        && (is_missing || desired.size == 0)
+        && !is_restoring
+}
+
+/// Whether something is broken that a new pod template may repair.
+fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    let is_broken = |(ordinal, pod): (&u32, &PodView)| {
+        !pod.terminating
+            && !fence::is_told(desired, observed, *ordinal)
+            && (cannot_start(pod, now) || never_gets_ready(desired, observed, *ordinal, now))
+    };
+    // The repair of a full database is a larger quota.
+    observed.all_reports().any(MemberReport::has_space_alarm)
+        || distrust::locks_clients_out(observed)
+        || observed.pods.iter().any(is_broken)
+}
+
+/// Whether Kubernetes cannot schedule or start the pod. Lost data does not count: no edit brings it back.
+fn cannot_start(pod: &PodView, now: Timestamp) -> bool {
+    let trouble = pod.trouble.as_deref().unwrap_or_default();
+    let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&trouble);
+    let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= STARTS_WITHIN);
+    let has_lost_data = damage::words(pod).is_some_and(|words| words.tell_of_a_loss());
+    !pod.running && is_late && !is_starting && !has_lost_data
+}
+
+/// Whether a voter runs but has never become ready, although all other pods are. That is how a bad edit stops a rollout.
+fn never_gets_ready(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
+    let name = desired.identity.member(ordinal);
+    let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
+    let is_late = |since| now.duration_since(since) >= STARTS_WITHIN;
+    let is_as_expected = |(other, pod): (&u32, &PodView)| {
+        if *other == ordinal {
+            !pod.ready && pod.withdrawn.is_none() && pod.started.is_some_and(is_late)
+        } else {
+            pod.ready
+        }
+    };
+    is_voter && observed.pods.iter().all(is_as_expected)
+}

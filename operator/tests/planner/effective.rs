@@ -1,0 +1,128 @@
+//! Which spec new pods get while an edit is pending, and what a repair may bring along.
+
+use operator::{
+    api::Maintenance,
+    observe::{Backups, Observed},
+    plan::{Action, Restart, audit::audit, plan},
+    resources::member_config,
+    tls::CertificatesState,
+    validate::Desired,
+};
+
+use super::sketch::{NOW, OLD, files, read};
+
+/// The sketch with an edit that waits for a closed maintenance window.
+fn with_pending_edit(sketch: &str) -> (Desired, Observed) {
+    let (mut desired, mut observed) = read(sketch);
+    observed.config = Some(files(&desired, &[0, 1, 2]));
+    observed.stateful_set.as_mut().expect("a StatefulSet").template = Some(OLD.to_owned());
+    observed.pods.values_mut().for_each(|pod| pod.template = Some(OLD.to_owned()));
+    desired.maintenance = Some(Maintenance::default());
+    desired.options.snapshot_count = Some(777);
+    (desired, observed)
+}
+
+fn keeps_template((desired, observed): &(Desired, Observed)) -> bool {
+    plan(desired, observed, NOW).keeps_template
+}
+
+const HEALTHY: &str = "want 3 on 3.5.21 bootstrapped
+    demo-0 leader
+    demo-1 voter
+    demo-2 voter";
+
+const APPROVED_RECOVERY: &str = "want 3 on 3.5.21 bootstrapped
+    demo-0 voter alone
+    demo-1 voter down old says no-data crashes 3
+    demo-2 voter down old says no-data crashes 3
+    membership unknown
+    word c/1";
+
+#[test]
+fn a_quorum_recovery_uses_the_applied_settings() {
+    let (desired, observed) = with_pending_edit(APPROVED_RECOVERY);
+    let plan = plan(&desired, &observed, NOW);
+    let file = &plan.config.as_ref().expect("a configuration")["demo-0.yaml"];
+    assert!(plan.keeps_template, "no edit brings lost data back");
+    assert!(member_config::forces_new_cluster(file), "{file}");
+    assert_eq!(member_config::member_name(file), Some("demo-0.recovery-1"));
+    assert!(!file.contains("777"), "{file}");
+}
+
+#[test]
+fn a_survivor_that_cannot_start_gets_a_pod_from_the_current_template() {
+    let (desired, mut observed) = read(APPROVED_RECOVERY);
+    observed.config = plan(&desired, &observed, NOW).config;
+    observed.claims.retain(|ordinal, _| *ordinal == 0);
+    observed.pods.retain(|ordinal, _| *ordinal == 0);
+    observed.reports.insert(0, Err("connection refused".to_owned()));
+    let pod = observed.pods.get_mut(&0).expect("a pod");
+    (pod.running, pod.ready, pod.started) = (false, false, None);
+    assert_eq!(plan(&desired, &observed, NOW).action, None, "the same pod would fail again");
+    observed.pods.get_mut(&0).expect("a pod").template = Some(OLD.to_owned());
+    let plan = plan(&desired, &observed, NOW);
+    let why = Restart::ForceNewCluster;
+    assert_eq!(plan.action, Some(Action::RestartPod { ordinal: 0, uid: "p".into(), why }));
+    assert_eq!(audit(&desired, &observed, &plan), []);
+}
+
+#[test]
+fn lost_trust_is_repaired_outside_the_window() {
+    let mut cluster = with_pending_edit(HEALTHY);
+    cluster.1.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
+    assert!(keeps_template(&cluster));
+    let (useless, not_after) = (["lost".to_owned()].into(), None);
+    cluster.1.certificates =
+        Some(CertificatesState { useless, not_after, trouble: None, note: None });
+    assert!(!keeps_template(&cluster));
+}
+
+#[test]
+fn an_edit_reaches_a_member_that_runs_but_never_gets_ready() {
+    let broken = HEALTHY.replace("demo-2 voter", "demo-2 voter down unready old");
+    assert!(!keeps_template(&with_pending_edit(&broken)));
+    let partitioned = broken.replace("unready", "withdrawn 90s");
+    assert!(keeps_template(&with_pending_edit(&partitioned)));
+    let starting = broken.replace(" old", "");
+    let (desired, observed) = with_pending_edit(&starting);
+    let plan = plan(&desired, &observed, NOW);
+    assert_eq!((plan.keeps_template, plan.action), (true, None));
+}
+
+#[test]
+fn a_fenced_member_releases_no_pending_edit() {
+    let sketch = HEALTHY.replace("demo-2 voter", "demo-2 voter down old crashes 3");
+    let mut cluster = with_pending_edit(&sketch);
+    assert!(!keeps_template(&cluster));
+    let file = cluster.1.config.as_mut().and_then(|it| it.get_mut("demo-2.yaml")).expect("a file");
+    *file = member_config::stopped(file);
+    assert!(keeps_template(&cluster));
+}
+
+#[test]
+fn a_repair_brings_no_upgrade_along() {
+    let sketch = HEALTHY.replace("demo-2 voter", "demo-2 voter down old pending away");
+    let mut cluster = with_pending_edit(&sketch);
+    cluster.1.status.version = Some("3.5.21".to_owned());
+    assert!(!keeps_template(&cluster), "the edit may let the pod be scheduled");
+    for version in ["3.5.26", "3.6.16"] {
+        cluster.0.version = version.parse().expect("a version");
+        assert!(keeps_template(&cluster), "{version}");
+    }
+    let set = cluster.1.stateful_set.as_mut().expect("a StatefulSet");
+    set.image = Some("etcd:v3.6.99".to_owned());
+    assert!(!keeps_template(&cluster), "the upgrade has begun, and its image is corrected");
+}
+
+#[test]
+fn the_template_gets_a_later_minor_release_only_after_the_backup() {
+    let mut cluster = with_pending_edit(HEALTHY);
+    cluster.0.maintenance = None;
+    cluster.0.version = "3.6.16".parse().expect("a version");
+    cluster.1.status.version = Some("3.5.21".to_owned());
+    let before_upgrade = Some("demo-to-3-6".to_owned());
+    cluster.1.backups = Some(Backups { before_upgrade, ..Backups::default() });
+    assert!(keeps_template(&cluster));
+    cluster.1.backups = Some(Backups::default());
+    assert!(!keeps_template(&cluster));
+}
