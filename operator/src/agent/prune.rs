@@ -141,10 +141,14 @@ fn bridges(backups: &[Stored], files: &[ObjectMeta], job: &BackupJob) -> BTreeSe
         of_life.sort_by_key(|it| it.manifest.revision);
         let spans =
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
+        let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
         let snapshots = of_life.iter().map(|it| it.manifest.revision).collect();
         let restorable =
             Restorable::of(Copies { snapshots, log: spans.collect(), ..Copies::default() });
-        let starts = restorable.ranges.iter().filter_map(|range| {
+        // No moment depends on a backup that no log continues.
+        let ranges = restorable.ranges.iter();
+        let ranges = ranges.filter(|it| it.start() < it.end() || continued.contains(it.end()));
+        let starts = ranges.filter_map(|range| {
             of_life.get(of_life.partition_point(|it| it.manifest.revision < *range.start()))
         });
         found.extend(starts.map(|it| it.manifest.time).filter(|time| *time >= oldest));
@@ -225,5 +229,12 @@ mod tests {
         store.put(&snapshot, "x".into()).await.expect("room");
         let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
         assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
+
+        // Without the second log file, nothing continues backups 30 and 40.
+        let file =
+            Span { first: 31, last: 50, until: at(5) }.file(&Path::from("shop/demo/u"), history);
+        store.delete(&file).await.expect("deleted");
+        let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
+        assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [30, 40]);
     }
 }

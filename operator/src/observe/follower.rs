@@ -3,7 +3,7 @@
 //! Owns: how it is, as the kubelet tells.
 //! Always holds: it follows while its own container is ready. What it said last is of the container before.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use kube::ResourceExt;
 
@@ -12,6 +12,9 @@ use crate::{
     api::ContinuousStatus,
     resources::{agent_pod::AGENT, follow_pod::MADE_FROM},
 };
+
+/// An agent that becomes ready stays so for at least this long.
+const SHORTEST_READINESS: SignedDuration = SignedDuration::from_secs(15);
 
 /// Such a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,20 +44,24 @@ impl Follower {
         let status = pod.status.clone().unwrap_or_default();
         let mut containers = status.container_statuses.iter().flatten();
         let own = containers.find(|it| it.name == AGENT);
-        let is_running =
-            own.and_then(|it| it.state.as_ref()).is_some_and(|it| it.running.is_some());
+        let running = own.and_then(|it| it.state.as_ref()?.running.as_ref());
         let gone_by = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
         let follows = gone_by.is_none() && own.is_some_and(|it| it.ready);
         let mut conditions = status.conditions.iter().flatten();
         let changed = conditions.find(|it| it.type_ == "ContainersReady");
         let changed = changed.and_then(|it| it.last_transition_time.as_ref());
         let created = pod.creation_timestamp().map(|it| it.0);
-        let ended = own.and_then(ended).filter(|_| !follows);
+        // The previous container's exit is outdated once the running one has been ready.
+        let started = running.and_then(|it| it.started_at.as_ref());
+        let was_ready = started.zip(changed).is_some_and(|(started, changed)| {
+            changed.0.duration_since(started.0) >= SHORTEST_READINESS
+        });
+        let ended = own.and_then(ended).filter(|_| !follows && !was_ready);
         let wants_backup = ended.filter(|it| it.exit_code == i32::from(WANTS_BACKUP));
         Self {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
-            ip: status.pod_ip.clone().filter(|_| is_running),
+            ip: status.pod_ip.clone().filter(|_| running.is_some()),
             made_from: pod.annotations().get(MADE_FROM).cloned(),
             silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !follows),
             why: ended
@@ -127,5 +134,8 @@ mod tests {
         let follows = seen(json!({"ready": true, "state": {"running": {}}, "lastState": ended(3)}));
         assert_eq!((follows.silent_since, follows.why), (None, None));
         assert_eq!(follows.wants_backup, None);
+        let running = json!({"running": {"startedAt": "2026-12-20T10:02:10Z"}});
+        let was_ready = seen(json!({"ready": false, "state": running, "lastState": ended(3)}));
+        assert_eq!((was_ready.wants_backup, was_ready.why), (None, None));
     }
 }

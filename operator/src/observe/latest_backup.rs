@@ -18,7 +18,11 @@ use kube::{
 };
 
 use super::agents::is_at_work;
-use crate::{api::EtcdBackup, identity::Identity, resources::agent_pod::cluster_of_backup};
+use crate::{
+    api::EtcdBackup,
+    identity::Identity,
+    resources::{agent_pod::cluster_of_backup, follow_pod::log_backup_prefix},
+};
 
 /// The annotation of a backup that is made before members go to another minor release of etcd.
 pub const BEFORE_UPGRADE: &str = "etcd.etcd.io/before-upgrade";
@@ -147,6 +151,10 @@ pub struct Latest {
     pub deleted: BTreeSet<String>,
     /// Why a later one is not complete, and when it was asked for.
     pub failing: Option<(Timestamp, String)>,
+    /// Creation times of the backups that the continuous backup has requested since `last_other`.
+    pub for_log: BTreeSet<Timestamp>,
+    /// Creation time of the latest complete backup that it has not requested.
+    pub last_other: Option<Timestamp>,
 }
 
 impl Latest {
@@ -158,6 +166,12 @@ impl Latest {
             return;
         };
         let name = backup.name_any();
+        if name.starts_with(&log_backup_prefix(&backup.spec.cluster_ref.name)) {
+            self.for_log.insert(created);
+        } else if status.completed.is_some() {
+            self.last_other = self.last_other.max(Some(created));
+        }
+        self.for_log.retain(|it| Some(*it) > self.last_other);
         if !status.phase.is_final() && status.attempts > 0 {
             self.begun = Some((name, status.attempts));
         } else {
@@ -333,5 +347,15 @@ mod tests {
         assert_eq!(latest.failing, None);
         latest.miss(&backup("b", "2026-12-20T12:00:00Z", done));
         assert_eq!((latest.failing, latest.name.as_deref()), (None, Some("b")));
+    }
+
+    #[test]
+    fn backups_for_the_log_are_counted_since_the_last_other_one() {
+        let done = json!({"completed": "2026-12-20T09:00:00Z"});
+        let mut all = [("demo-log-a", 5), ("demo-b", 6), ("demo-log-c", 7), ("demo-log-d", 8)]
+            .map(|(name, hour)| backup(name, &format!("2026-12-20T0{hour}:00:00Z"), done.clone()));
+        assert_eq!(seen(&all).for_log.len(), 2);
+        all.reverse();
+        assert_eq!(seen(&all).for_log.len(), 2);
     }
 }

@@ -8,9 +8,10 @@ use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 
 use super::{BackupReason, Task};
 use crate::{
+    api::Continuous,
     desired::Desired,
-    observe::{Backups, Follower, Observed},
-    resources::follow_pod::follow_pod_name,
+    observe::{Backups, Follower, Latest, Observed},
+    resources::follow_pod::{follow_pod_name, log_backup_prefix},
 };
 
 /// A pod that is to be gone for this long has a node that does not answer. Two that follow do no harm.
@@ -18,6 +19,17 @@ const GONE_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 
 /// A pod without an identity of its cloud stays for so long.
 const ANOTHER_AFTER: SignedDuration = SignedDuration::from_mins(1);
+
+/// A running agent is ready this long after a backup that it can continue from, plus one interval.
+const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+
+/// Backups in a row that are made without delay. A busy cluster needs two.
+const WITHOUT_BACKOFF: usize = 2;
+/// The delay before the next one doubles from the first to the longest.
+const FIRST_DELAY: SignedDuration = SignedDuration::from_mins(1);
+const LONGEST_DELAY: SignedDuration = SignedDuration::from_hours(6);
+/// Older backups do not lengthen the delay.
+const BACKOFF_WINDOW: SignedDuration = SignedDuration::from_hours(24);
 
 /// What is to be done for it.
 pub(super) fn follow(
@@ -46,8 +58,9 @@ pub(super) fn follow(
             end(it)
         }
         // The kubelet waits for up to five minutes before it starts it again, and a busy cluster is too far ahead by then.
-        Some(it) if has_backup(backups, it) => end(it),
-        Some(it) => full_backup(desired, backups, it),
+        // A running agent finds the backup by itself.
+        Some(it) if has_backup(backups, it) && it.ip.is_none() => end(it),
+        Some(it) => full_backup(desired, backups, it, now),
     }
 }
 
@@ -58,12 +71,43 @@ fn has_backup(backups: &Backups, follower: &Follower) -> bool {
 }
 
 /// A full backup from which it can go on, unless one is on its way.
-fn full_backup(desired: &Desired, backups: &Backups, follower: &Follower) -> Option<Task> {
+fn full_backup(
+    desired: &Desired,
+    backups: &Backups,
+    follower: &Follower,
+    now: Timestamp,
+) -> Option<Task> {
     let asked = follower.wants_backup?;
-    if backups.latest.as_ref().is_some_and(|it| it.begun.is_some()) {
+    let is_held = |latest: &Latest| {
+        latest.begun.is_some()
+            || has_backup(backups, follower) && may_suffice(backups, latest, asked, now)
+            || is_backing_off(backups, latest, now)
+    };
+    if backups.latest.as_ref().is_some_and(is_held) {
         return None;
     }
     let stamp = asked.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M%S");
-    let name = format!("{}-log-{stamp}", desired.identity.name);
+    let name = format!("{}{stamp}", log_backup_prefix(&desired.identity.name));
     Some(Task::BackUp { name, why: BackupReason::Log(asked) })
+}
+
+/// Whether the running agent may still continue from the latest backup. One that was created before the request may be too old,
+/// which shows when the agent does not become ready.
+fn may_suffice(backups: &Backups, latest: &Latest, asked: Timestamp, now: Timestamp) -> bool {
+    let interval = backups.options.continuous.as_ref().and_then(Continuous::seconds);
+    let timeout = READY_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default());
+    latest.time >= Some(asked)
+        || latest.completed.is_some_and(|it| now.duration_since(it) < timeout)
+}
+
+/// Whether the agent has requested so many backups in a row that the next one has to wait.
+fn is_backing_off(backups: &Backups, latest: &Latest, now: Timestamp) -> bool {
+    let counts = |created: &&Timestamp| {
+        Some(**created) >= backups.since && now.duration_since(**created) < BACKOFF_WINDOW
+    };
+    let in_a_row = latest.for_log.iter().filter(counts).count();
+    let Some(doublings) = in_a_row.checked_sub(WITHOUT_BACKOFF) else { return false };
+    let delay = (0..doublings).fold(FIRST_DELAY, |delay, _| (delay * 2).min(LONGEST_DELAY));
+    let last = latest.for_log.last().copied().max(latest.completed);
+    last.is_some_and(|it| now.duration_since(it) < delay)
 }

@@ -51,6 +51,11 @@ pub fn follow_pod_name(identity: &Identity) -> String {
     format!("{}-follow", identity.name)
 }
 
+/// The prefix of the names of full backups that are made at this pod's request.
+pub(crate) fn log_backup_prefix(cluster: &str) -> String {
+    format!("{cluster}-log-")
+}
+
 /// The pod; None where not every write is to be stored.
 #[must_use]
 pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {

@@ -26,7 +26,7 @@ impl Follower {
         Self::start_with(folders, port, &[])
     }
 
-    fn start_with(folders: &Folders, port: u16, more: &'static [&str]) -> Self {
+    pub fn start_with(folders: &Folders, port: u16, more: &'static [&str]) -> Self {
         let (end, mut ended) = watch::channel(false);
         let stop = async move {
             let _ = ended.wait_for(|it| *it).await;

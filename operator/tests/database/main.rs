@@ -6,6 +6,7 @@
 //! Deliberately does not know: stores, and Kubernetes.
 
 mod branches;
+mod busy;
 mod damaged;
 mod followed;
 mod load;

@@ -181,3 +181,48 @@ fn a_follower_that_cannot_go_on_gets_one_full_backup() {
     let end = "delete pod demo-follow: it is not the one that is to store every write";
     assert_eq!(tasks(&desired, &observed), [end], "a new one does not wait to be started");
 }
+
+#[test]
+fn an_agent_that_writes_the_log_during_its_backup_is_not_restarted() {
+    let ago = |minutes| Some(NOW - SignedDuration::from_mins(minutes));
+    let running = Follower {
+        made_from: Some("now".into()),
+        wants_backup: ago(10),
+        ip: Some("10.0.0.1".into()),
+        ..Follower::default()
+    };
+    let planned = |created, completed| {
+        let (desired, mut observed) = followed(SETTLED, Some(running.clone()));
+        let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
+        (latest.time, latest.completed) = (ago(created), ago(completed));
+        tasks(&desired, &observed)
+    };
+    assert_eq!(planned(9, 5), [""; 0]);
+    assert_eq!(planned(11, 1), [""; 0], "an earlier backup may be enough");
+    assert!(planned(11, 2)[0].starts_with("create EtcdBackup demo-log-"), "it was not");
+}
+
+#[test]
+fn backups_for_the_log_back_off() {
+    let is_planned = |in_a_row: i64, minutes_ago| {
+        let lost = Follower {
+            made_from: Some("now".into()),
+            wants_backup: Some(NOW),
+            ..Follower::default()
+        };
+        let (desired, mut observed) = followed(SETTLED, Some(lost));
+        let backups = observed.backups.as_mut().expect("backups");
+        backups.since = Some(NOW - SignedDuration::from_hours(100));
+        let latest = backups.latest.as_mut().expect("one");
+        let completed = NOW - SignedDuration::from_secs(minutes_ago * 60 + 1);
+        latest.completed = Some(completed);
+        latest.for_log =
+            (1..=in_a_row).map(|it| completed - SignedDuration::from_mins(it)).collect();
+        tasks(&desired, &observed).iter().any(|it| it.starts_with("create EtcdBackup demo-log-"))
+    };
+    assert!(is_planned(1, 0));
+    for (in_a_row, minutes) in [(2, 1), (3, 2), (7, 32), (50, 360)] {
+        assert!(!is_planned(in_a_row, minutes - 1), "{in_a_row}");
+        assert!(is_planned(in_a_row, minutes), "{in_a_row}");
+    }
+}

@@ -5,6 +5,7 @@
 //! time, and two of them do no harm. What counts as stored was confirmed by a majority.
 //! Deliberately does not know: who makes full backups. Where it cannot go on without one, it says so and ends.
 
+mod detached;
 mod failure;
 mod page;
 mod position;
@@ -21,9 +22,10 @@ use tracing::{info, warn};
 
 pub use self::failure::{FollowFailed, Lost};
 use self::{
+    detached::Detached,
     failure::{Broken, SILENCE},
     page::Told,
-    position::find,
+    position::{Origin, Position, find},
     record::Record,
     watch::Watch,
 };
@@ -71,6 +73,8 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         recipients,
         record,
         is_log_stuck,
+        starting_backup: None,
+        detached: None,
         needs_fragments: false,
         failures: 0,
         confirmed,
@@ -113,6 +117,10 @@ struct Follower<'a> {
     record: Option<Record>,
     /// Whether etcd cannot send what came after the log.
     is_log_stuck: bool,
+    /// The revision of the full backup that the record started from, if it did not continue the log.
+    starting_backup: Option<i64>,
+    /// Set while no full backup leads to the log that is being written.
+    detached: Option<Detached>,
     /// Whether a watch response was too large to be sent whole.
     needs_fragments: bool,
     /// Connections that have failed since the last complete interval.
@@ -135,7 +143,7 @@ impl Follower<'_> {
         let history = History { cluster: report.cluster_id, recoveries: self.job.recoveries };
         let mut record = match self.record.take() {
             Some(record) => record,
-            None => self.begin(history, revision).await?,
+            None => self.begin(&member, history, revision).await?,
         };
         let listened = async {
             record.is_of(history, revision)?;
@@ -162,21 +170,23 @@ impl Follower<'_> {
             return listened;
         }
         self.record = Some(record);
-        match obstacle {
-            Some(why) => {
-                Err(FollowFailed::NoBackup(format!("the log ends with revision {last}, and {why}"))
-                    .into())
-            }
-            None => listened,
+        let Some(obstacle) = obstacle else { return listened };
+        if self.starting_backup == Some(last) {
+            // The next backup is likely to be outrun in the same way.
+            self.start_detached_log(&member, history).await?;
         }
+        let why = format!("the log ends with revision {last}, and {obstacle}");
+        Err(FollowFailed::NoBackup(why).into())
     }
 
     /// Stores what was heard, whatever comes next: with all members gone, it may be nowhere else.
     async fn save(&mut self) -> Result<(), FollowFailed> {
-        match self.record.as_mut().filter(|it| !it.is_empty()) {
-            Some(record) => record.store().await.map(|()| self.told.has_stored(record.last())),
-            None => Ok(()),
+        let Some(record) = self.record.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
+        record.store().await?;
+        if self.detached.is_none() {
+            self.told.has_stored(record.last());
         }
+        Ok(())
     }
 
     /// Counts a failed connection. Once the cluster looks unavailable, publishes how far the store can restore: the operator's
@@ -203,19 +213,43 @@ impl Follower<'_> {
     }
 
     /// Goes on where the store ends.
-    async fn begin(&self, history: History, revision: i64) -> Result<Record, FollowFailed> {
-        let needed = |why| Err(FollowFailed::NoBackup(why));
+    async fn begin(
+        &mut self,
+        member: &MemberClient,
+        history: History,
+        revision: i64,
+    ) -> Result<Record, Broken> {
+        let needed = |why| Err(FollowFailed::NoBackup(why).into());
         let is_near = |last| revision - last <= FAR_BEHIND && !self.is_log_stuck;
         let Some(position) = find(&self.store, self.job, history, is_near).await? else {
             return needed(format!("the store has none of history {history}"));
         };
-        let last = position.last;
+        let (last, origin) = (position.last, position.origin);
         if revision - last > FAR_BEHIND {
+            self.start_detached_log(member, history).await?;
             return needed(format!(
                 "the log ends with revision {last}, and the cluster is at {revision}"
             ));
         }
+        let mut record = self.record_from(history, position)?;
+        self.starting_backup = (origin == Origin::Backup).then_some(last);
+        self.detached = Detached::resume(origin, &mut record).await?;
         info!(%history, last, revision, "following");
+        Ok(record)
+    }
+
+    /// Starts a log at the cluster's current revision, which the next run continues while the full backup is made.
+    async fn start_detached_log(
+        &self,
+        member: &MemberClient,
+        history: History,
+    ) -> Result<(), Broken> {
+        let now = self.context.clock.now();
+        let position = Position::at(member.revision().await?, now, Origin::Log);
+        Ok(self.record_from(history, position)?.store().await?)
+    }
+
+    fn record_from(&self, history: History, position: Position) -> Result<Record, FollowFailed> {
         let (store, folder) = (Arc::clone(&self.store), self.folder.clone());
         let (recipients, clock) = (self.recipients.clone(), Arc::clone(&self.context.clock));
         Record::new(store, folder, history, position, recipients, clock)
@@ -261,7 +295,14 @@ impl Follower<'_> {
         if !record.is_empty() || record.age() >= QUIET {
             record.store().await?;
         }
-        self.told.saved(record.last(), record.bytes());
+        if let Some(detached) = self.detached.filter(|_| !is_last)
+            && detached.is_attached(&self.store, &self.folder, record).await?
+        {
+            self.detached = None;
+        }
+        if self.detached.is_none() {
+            self.told.saved(record.last(), record.bytes());
+        }
         Ok(is_last)
     }
 }

@@ -66,7 +66,7 @@ impl Record {
         recipients: Option<Recipients>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, FollowFailed> {
-        let Position { last, until, writes, outline, made_by: base } = position;
+        let Position { last, until, writes, outline, made_by: base, .. } = position;
         let file = LogFile::after(last, clock.now())?;
         let (begun, leases) = (Instant::now(), BTreeMap::new());
         let (stored, bytes) = (until, 0);
