@@ -8,10 +8,11 @@ use tracing::info;
 
 use super::{Executor, create_agent};
 use crate::{
+    causes::refusal_of,
     observe::Observed,
     resources::{
         agent_pod::pulled,
-        follow_pod::{FollowSource, follow_pod, follow_pod_name},
+        follow_pod::{FollowSource, follow_pod, follow_pod_name, with_user_labels},
     },
 };
 
@@ -34,7 +35,14 @@ impl Executor<'_> {
             return Ok(());
         };
         let pod = pulled(pod, self.agent_pull_policy);
-        if create_agent(&self.objects(), pod, &self.desired.resources).await? {
+        let fallback = with_user_labels(&pod, self.desired);
+        let pods = self.objects();
+        let mut created = create_agent(&pods, pod, &self.desired.resources).await;
+        let is_rejected = created.as_ref().is_err_and(|it| refusal_of(it).is_some());
+        if let Some(pod) = fallback.filter(|_| is_rejected) {
+            created = create_agent(&pods, pod, &self.desired.resources).await;
+        }
+        if created? {
             let identity = &self.desired.identity;
             info!(cluster = identity.name, pod = follow_pod_name(identity), "storing every write");
         }

@@ -43,7 +43,7 @@ pub(crate) const ETCDUTL: &str = "/usr/local/bin/etcdutl";
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
 /// The label with the name of the cluster that such a pod reads: members may have to keep away from the usual one.
 pub(super) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
-const INSTANCE: &str = "app.kubernetes.io/instance";
+pub(super) const INSTANCE: &str = "app.kubernetes.io/instance";
 
 /// Name of the cluster that the pod of a backup reads. Earlier releases have only the usual label.
 pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
@@ -62,8 +62,8 @@ const LEAVES_AFTER: i64 = 30;
 /// Where the authorities of a store are mounted.
 const AUTHORITIES_MOUNT: &str = "/store";
 
-pub(crate) use super::agent_template::asking_like_members;
 pub use super::agent_template::with_room;
+pub(crate) use super::agent_template::{asking_like_members, is_mesh_label};
 
 /// What a backup is made from.
 pub struct BackupSource<'a> {

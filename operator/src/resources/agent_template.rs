@@ -13,7 +13,7 @@ use k8s_openapi::{
 use kube::core::{Expression, Selector, SelectorExt};
 use serde_json::{Value, json};
 
-use super::pod::CONTAINER;
+use super::{agent_pod::INSTANCE, pod::CONTAINER};
 use crate::{api::PodTemplate, quantity::larger};
 
 type Labels = BTreeMap<String, String>;
@@ -62,6 +62,18 @@ pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels
         }
     }
     beside
+}
+
+/// The same for a pod that becomes ready: without the labels by which a Service of the user may select members.
+pub(super) fn labels_apart(template: &PodTemplate, own: Labels, member: &Labels) -> Labels {
+    let mut labels = labels_beside(template, own.clone(), member);
+    labels.retain(|key, _| key != INSTANCE && (own.contains_key(key) || is_mesh_label(key)));
+    labels
+}
+
+/// Whether a label tells a service mesh how to treat a pod.
+pub(crate) fn is_mesh_label(key: &str) -> bool {
+    key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
 }
 
 /// Tools that read labels have them begin with their domain. These two are of labels that all sorts of objects have, to

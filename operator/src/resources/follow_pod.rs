@@ -78,8 +78,12 @@ pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {
     without_staging(&mut container["volumeMounts"]);
     without_staging(&mut spec["volumes"]);
     spec["containers"] = json!([container]);
-    let own = labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)]);
-    let labels = template::labels_beside(&desired.pod_template, own, &identity.labels());
+    // A pod that runs and is never ready fires `KubePodNotReady`.
+    if let Some(fields) = spec.as_object_mut() {
+        fields.remove("readinessGates");
+    }
+    let labels =
+        template::labels_apart(&desired.pod_template, own_labels(identity), &identity.labels());
     let annotations = template::annotations(&desired.pod_template);
     let annotations = annotations.map(|(key, value)| (key.as_str(), value.as_str()));
     let annotations: BTreeMap<_, _> = annotations.chain([(SAFE_TO_EVICT, "true")]).collect();
@@ -101,6 +105,26 @@ pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {
     let mut pod = identified(pod, store);
     let hash = hex::encoded(&Sha256::digest(pod.to_string())[..8]);
     pod["metadata"]["annotations"][MADE_FROM] = json!(hash);
+    Some(pod)
+}
+
+fn own_labels(identity: &Identity) -> BTreeMap<String, String> {
+    labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
+}
+
+/// The same pod with the labels of a backup pod, for an admission policy that requires one of the user's. A Service may select
+/// it, so it never becomes ready. `None` if the user has no such labels.
+pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
+    let (identity, own) = (&desired.identity, own_labels(&desired.identity));
+    let labels = template::labels_beside(&desired.pod_template, own.clone(), &identity.labels());
+    labels.keys().find(|key| !own.contains_key(*key) && !template::is_mesh_label(key))?;
+    let mut pod = pod.clone();
+    for (key, value) in labels {
+        if pod["metadata"]["labels"][&key].is_null() {
+            pod["metadata"]["labels"][key] = json!(value);
+        }
+    }
+    pod["spec"]["readinessGates"] = template::never_ready();
     Some(pod)
 }
 
@@ -224,5 +248,29 @@ mod tests {
         let Agent::Fetch(job) = job(&pod, true) else { panic!("another program") };
         assert_eq!((job.from.as_str(), job.by_name), ("latest", false));
         assert_eq!(job.to, Some(Moment::Revision(812_344)));
+    }
+
+    #[test]
+    fn it_becomes_ready_unless_it_has_labels_by_which_members_are_selected() {
+        let (mut desired, options) = cluster(json!({}));
+        let (image, variables, options) = ("operator", &BTreeMap::new(), &options);
+        let source = FollowSource { image, variables, options, over_tls: false, recoveries: 0 };
+        let plain = follow_pod(&desired, &source).expect("a pod");
+        assert_eq!(with_user_labels(&plain, &desired), None);
+
+        let labels = [("example.com/role", "etcd"), ("sidecar.istio.io/inject", "false")];
+        desired.pod_template.metadata.labels =
+            labels.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+        let pod = follow_pod(&desired, &source).expect("a pod");
+        assert_eq!(pod["spec"].get("readinessGates"), None);
+        let labels = &pod["metadata"]["labels"];
+        assert_eq!(labels["sidecar.istio.io/inject"], "false");
+        assert_eq!(labels.get("example.com/role"), None);
+        assert_eq!(labels.get("app.kubernetes.io/instance"), None);
+
+        let fallback = with_user_labels(&pod, &desired).expect("the user has labels");
+        assert_eq!(fallback["metadata"]["labels"]["example.com/role"], "etcd");
+        assert!(fallback["spec"]["readinessGates"][0].is_object());
+        assert_eq!(made_from(&fallback), made_from(&pod));
     }
 }
