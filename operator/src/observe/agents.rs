@@ -4,18 +4,17 @@
 //! Always holds: a pod that was ended from outside has failed, whatever its containers say. Otherwise our own containers
 //! tell: one that a service mesh has added may run for ever, or fail when the work is done.
 
+mod reader;
+
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodStatus};
 use kube::ResourceExt;
 
+use self::reader::unreadable;
 use super::views;
-use crate::{
-    last_words::LastWords,
-    resources::{
-        agent_pod::{AGENT, COPY, ETCDUTL, RESTORE},
-        image_check::IMAGE_CHECK,
-        pod::CONTAINER,
-    },
+use crate::resources::{
+    agent_pod::{AGENT, COPY, ETCDUTL, RESTORE},
+    image_check::IMAGE_CHECK,
 };
 
 /// What is told where the image of the members cannot restore a backup.
@@ -167,18 +166,6 @@ fn finished(status: &PodStatus) -> Option<Timestamp> {
     let own = containers(status).filter(|it| is_ours(it));
     let times = own.filter_map(|it| Some(ended(it)?.finished_at.as_ref()?.0));
     times.max()
-}
-
-/// Why the etcd that reads a copied data dir does not, once it has tried more than twice.
-fn unreadable(status: &PodStatus) -> Option<String> {
-    let mut readers = status.init_container_statuses.iter().flatten();
-    let reader = readers.find(|it| it.name == CONTAINER && it.restart_count > 2)?;
-    let ended = reader.last_state.as_ref().and_then(|it| it.terminated.as_ref());
-    let message = ended.and_then(|it| it.message.as_deref()).unwrap_or_default();
-    let why = LastWords::of(message).map(|it| it.to_string());
-    let why = why.or_else(|| message.trim().lines().last().map(str::to_owned));
-    let code = || format!("exit code {}", ended.map_or(0, |it| it.exit_code));
-    Some(format!("etcd cannot read the data dir: {}", why.unwrap_or_else(code)))
 }
 
 /// Waiting for its turn is the normal course. Once one of ours runs, the others are no matter.

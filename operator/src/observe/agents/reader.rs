@@ -1,0 +1,114 @@
+//! Why the etcd that reads an imported data dir has exited.
+//!
+//! It is a sidecar of the restore pod, so the kubelet restarts it and the pod does not fail.
+
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodStatus};
+use serde_json::Value;
+
+use super::ended;
+use crate::{
+    last_words::LastWords,
+    resources::{agent_pod::AGENT, pod::CONTAINER},
+};
+
+/// After more restarts than this, the last exit is reported even while the next attempt runs.
+const TOLERATED_RESTARTS: i32 = 2;
+
+/// What etcd 3.6 prints for v2 keys in the WAL (a stack frame: the message itself is cut off) and in a Raft snapshot.
+const V2_KEYS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
+
+/// The cause of the reader's last exit, from the first exit on. `None` once the agent has its snapshot.
+pub(super) fn unreadable(status: &PodStatus) -> Option<String> {
+    let container =
+        |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
+    let reader = container(CONTAINER)?;
+    let is_running = reader.state.as_ref().is_some_and(|it| it.running.is_some());
+    let may_succeed = is_running && reader.restart_count <= TOLERATED_RESTARTS;
+    if may_succeed || container(AGENT).and_then(ended).is_some() {
+        return None;
+    }
+    let exit = ended(reader).or_else(|| reader.last_state.as_ref()?.terminated.as_ref())?;
+    Some(format!("etcd cannot read the data dir: {}", cause(exit)))
+}
+
+fn cause(exit: &ContainerStateTerminated) -> String {
+    let log = exit.message.as_deref().unwrap_or_default();
+    if exit.reason.as_deref() == Some("OOMKilled") {
+        return "it ran out of memory: raise spec.resources.limits.memory".to_owned();
+    }
+    if V2_KEYS.iter().any(|it| log.contains(it)) {
+        return "it has keys of the v2 API, which etcd 3.6 and later reject: set spec.version to a release of 3.5".to_owned();
+    }
+    let known = LastWords::of(log).map(|it| it.to_string());
+    known.or_else(|| log.lines().find_map(fatal_message)).unwrap_or_else(|| {
+        let code = exit.exit_code;
+        format!("it exited with code {code}: see `kubectl logs POD -c {CONTAINER}`")
+    })
+}
+
+/// The message of a Go panic, or of a fatal line of etcd's JSON log.
+fn fatal_message(line: &str) -> Option<String> {
+    if line.starts_with("panic: ") {
+        return Some(line.to_owned());
+    }
+    let entry: Value = serde_json::from_str(line).ok()?;
+    let message =
+        entry["msg"].as_str().filter(|_| entry["level"] == "fatal" || entry["level"] == "panic")?;
+    Some(
+        entry["error"]
+            .as_str()
+            .map_or_else(|| message.to_owned(), |why| format!("{message}: {why}")),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn reported(state: &Value, last_state: &Value, agent: &Value) -> Option<String> {
+        let container = |name: &str, state: &Value, last_state: &Value| {
+            json!({
+                "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                "state": state, "lastState": last_state,
+            })
+        };
+        let all = [container("etcd", state, last_state), container("agent", agent, &json!({}))];
+        let status = serde_json::from_value(json!({"initContainerStatuses": all}));
+        unreadable(&status.expect("a status"))
+    }
+
+    fn exited(log: &str) -> Value {
+        json!({"terminated": {"exitCode": 2, "message": log}})
+    }
+
+    #[test]
+    fn the_first_exit_is_reported_with_its_cause() {
+        let downgrade = r#"{"level":"fatal","msg":"invalid downgrade; server version is lower than determined cluster version"}"#;
+        let v2 =
+            "go.etcd.io/etcd/server/v3/etcdserver.v2ToV3Request(_, _)\n\tapply_v2.go:31 +0x252";
+        for (log, cause) in [
+            (downgrade, "a later minor release of etcd: set spec.version"),
+            (v2, "keys of the v2 API"),
+            ("panic: removed all voters\n\ngoroutine 1 [running]:", "panic: removed all voters"),
+            (
+                r#"{"level":"fatal","msg":"failed to open WAL","error":"EOF"}"#,
+                "failed to open WAL: EOF",
+            ),
+            ("\tschedule.go:101 +0x16f", "exited with code 2"),
+        ] {
+            let message = reported(&exited(log), &json!({}), &json!({"running": {}})).expect(cause);
+            assert!(message.contains(cause), "{message}");
+        }
+    }
+
+    #[test]
+    fn an_exit_is_not_reported_during_the_next_attempt_or_after_the_snapshot() {
+        let (running, waiting) = (json!({"running": {}}), json!({"waiting": {}}));
+        assert!(reported(&waiting, &exited(""), &running).is_some());
+        assert_eq!(reported(&running, &exited(""), &running), None);
+        let done = json!({"terminated": {"exitCode": 0}});
+        assert_eq!(reported(&exited(""), &json!({}), &done), None);
+    }
+}
