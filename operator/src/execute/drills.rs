@@ -9,6 +9,7 @@ use kube::{
     Api, Resource, ResourceExt,
     api::{ListParams, ObjectMeta},
 };
+use serde_json::Value;
 use tracing::info;
 
 use super::{Executor, create_missing};
@@ -24,6 +25,7 @@ use crate::{
     identity::DRILL_ANNOTATION,
     observe::{Observed, is_owned_by},
     quantity,
+    resources::{agent_pod::is_mesh_label, pod::CONTAINER},
     validate::repository,
     version::EtcdVersion,
 };
@@ -131,6 +133,7 @@ fn drill_cluster(
     let identity_secret_ref = spec.backup.take().and_then(|it| it.identity_secret_ref);
     (spec.maintenance, spec.client_service) = (None, None);
     without_labels(&mut spec.pod_template);
+    without_publishers(&mut spec.pod_template);
     let status = backup.status.as_ref();
     if status.is_some_and(|it| it.authentication == Some(true)) {
         // Since then, this one may have done without.
@@ -164,11 +167,77 @@ fn later_minor(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
 /// sent here. Without them, what keeps members apart would say nothing, or keep this one from every node.
 fn without_labels(template: &mut PodTemplate) {
     // A mesh that is kept out of members by a label is kept out of this one.
-    template.metadata.labels.retain(|key, _| {
-        key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
-    });
+    template.metadata.labels.retain(|key, _| is_mesh_label(key));
     template.topology_spread_constraints = None;
     if let Some(affinity) = &mut template.affinity {
         (affinity.pod_affinity, affinity.pod_anti_affinity) = (None, None);
+    }
+}
+
+/// Removes what may expose the drill's member as one of the real cluster: the node's network, and sidecars and lifecycle hooks,
+/// which may register it somewhere. Readiness gates go too, because only a published pod may pass them. Ordinary init containers
+/// stay, because etcd may depend on them.
+fn without_publishers(template: &mut PodTemplate) {
+    let spec = &mut template.spec;
+    spec.remove("hostNetwork");
+    spec.remove("readinessGates");
+    if let Some(Value::Array(containers)) = spec.get_mut("containers") {
+        containers.retain(|it| it["name"] == CONTAINER);
+        for etcd in containers.iter_mut().filter_map(Value::as_object_mut) {
+            etcd.remove("lifecycle");
+        }
+    }
+    let mut remaining = vec![Value::from(CONTAINER)];
+    if let Some(Value::Array(containers)) = spec.get_mut("initContainers") {
+        containers.retain(|it| it["restartPolicy"] != "Always");
+        remaining.extend(containers.iter().map(|it| it["name"].clone()));
+    }
+    spec.retain(|_, value| value.as_array().is_none_or(|it| !it.is_empty()));
+    // The API server rejects a pod with an AppArmor annotation for a container that it does not have.
+    template.metadata.annotations.retain(|key, _| {
+        let container = key.strip_prefix("container.apparmor.security.beta.kubernetes.io/");
+        container.is_none_or(|name| remaining.iter().any(|it| it == name))
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::validate::validate;
+
+    #[test]
+    fn a_drill_has_nothing_that_publishes_members() {
+        let env = json!([{"name": "GOGC", "value": "50"}]);
+        let hook = json!({"postStart": {"exec": {"command": ["/register"]}}});
+        let owner = json!({"name": "owner", "image": "busybox"});
+        let apparmor = "container.apparmor.security.beta.kubernetes.io/register";
+        let cluster: EtcdCluster = serde_json::from_value(json!({
+            "metadata": {"name": "demo", "namespace": "shop", "uid": "u1"},
+            "spec": {"podTemplate": {"metadata": {"annotations": {apparmor: "unconfined"}}, "spec": {
+                "hostNetwork": true,
+                "serviceAccountName": "etcd",
+                "readinessGates": [{"conditionType": "example.com/registered"}],
+                "initContainers": [owner, {"name": "proxy", "image": "p", "restartPolicy": "Always"}],
+                "containers": [
+                    {"name": "etcd", "env": env, "lifecycle": hook},
+                    {"name": "register", "image": "r"},
+                ],
+            }}},
+        }))
+        .expect("a cluster");
+        let backup = json!({"metadata": {"name": "b"}, "spec": {"clusterRef": {"name": "demo"}}});
+        let backup = serde_json::from_value(backup).expect("a backup");
+        let desired = validate(&cluster, "cluster.local").expect("a valid spec");
+        let template =
+            drill_cluster(&cluster, &desired, &Observed::default(), &backup).spec.pod_template;
+        let expected = json!({
+            "serviceAccountName": "etcd",
+            "initContainers": [owner],
+            "containers": [{"name": "etcd", "env": env}],
+        });
+        assert_eq!(json!(template.spec), expected);
+        assert!(template.metadata.annotations.is_empty());
     }
 }
