@@ -16,7 +16,7 @@ use crate::{
     agent::{Done, split_reason},
     api::{BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store},
     legacy,
-    observe::{AgentPod, AgentState, lacks_etcdutl},
+    observe::{AgentPod, AgentState, BEFORE_UPGRADE, lacks_etcdutl},
 };
 
 /// A backup is given up this long after it was asked for, if its last pod has failed.
@@ -106,6 +106,10 @@ pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     match pod.map(|pod| &pod.state) {
+        // The pod has not started, and what it needs was deleted with the cluster.
+        Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
+            begin(seen, status, now)
+        }
         Some(AgentState::Running { trouble: Some(why) })
             if is_late(seen, now) && pod.is_some_and(|pod| never_starts(pod, now)) =>
         {
@@ -125,6 +129,15 @@ pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
         // The first one, or one that somebody has deleted, or whose node is lost.
         None => begin(seen, status, now),
     }
+}
+
+/// Whether a backup before an upgrade has failed, and a restore has replaced the etcd cluster that it was meant to save. It has
+/// to be deleted, so that the upgrade gets a backup of the restored cluster.
+pub(crate) fn is_superseded(seen: &Seen<'_>) -> bool {
+    let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
+    let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
+    seen.backup.annotations().contains_key(BEFORE_UPGRADE)
+        && ids.is_some_and(|(own, now)| own != now)
 }
 
 fn not_started(trouble: &str) -> BackupWaitReason {

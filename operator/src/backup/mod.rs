@@ -20,3 +20,4 @@ pub use freshness::{condition, status};
 pub use schedule::{Due, Schedule, due};
 
 pub use crate::observe::DrillCluster;
+pub(crate) use attempt::is_superseded;

@@ -146,6 +146,9 @@ async fn reconcile(backup: Arc<EtcdBackup>, context: Arc<Context>) -> Result<Req
         pod: pod.as_ref(),
         has_image: context.image.is_some(),
     };
+    if backup::is_superseded(&seen) {
+        return context.discard(&backup).await.map(|()| Requeue::await_change());
+    }
     let now = context.backend.clock.now();
     let mut step = backup::next(&seen, now);
     if let (Some(attempt), Some(goes_by)) = (&step.start, &goes_by) {
@@ -429,11 +432,15 @@ impl Context {
         let known = self.backups.state();
         let gone = known.iter().filter(|it| it.annotations().contains_key(SCHEDULED));
         for other in gone.filter(|it| is_older(it) && stands_for_nothing(it)) {
-            let backups: Api<EtcdBackup> = self.api(&namespace);
-            let deleted = delete_only(&backups, &other.name_any(), other.uid()).await;
-            deleted.map_err(failed_to("delete an earlier EtcdBackup"))?;
+            self.discard(other).await?;
         }
         Ok(())
+    }
+
+    async fn discard(&self, backup: &EtcdBackup) -> Result<(), Failed> {
+        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let deleted = delete_only(&backups, &backup.name_any(), backup.uid()).await;
+        deleted.map_err(failed_to("delete an earlier EtcdBackup"))
     }
 
     async fn delete(&self, namespace: &str, pod: &AgentPod) -> Result<(), Failed> {

@@ -197,3 +197,36 @@ fn a_pod_that_failed_goes_where_no_other_can_follow() {
     });
     assert!(step.clean_up && step.start.is_none() && step.again.is_some(), "{step:?}");
 }
+
+#[test]
+fn a_pod_that_cannot_start_is_deleted_with_its_cluster_and_one_that_runs_may_finish() {
+    let backup = backup(json!({"phase": "Running", "attempts": 1, "clusterID": "c1"}));
+    let is_deleted = |trouble: Option<&str>| {
+        let state = AgentState::Running { trouble: trouble.map(str::to_owned) };
+        let without_cluster =
+            |seen: &Seen<'_>| next(&Seen { cluster: None, cluster_id: None, ..*seen }, at(6));
+        look(&backup, Some(state), &"c1".to_owned(), without_cluster).clean_up
+    };
+    assert!(is_deleted(Some("CreateContainerConfigError")));
+    assert!(!is_deleted(None));
+}
+
+#[test]
+fn a_restore_supersedes_only_the_failed_backup_before_an_upgrade() {
+    let superseded = |phase: &str, annotation: &str, id: &str| {
+        let mut backup = backup(json!({"phase": phase, "clusterID": "c1"}));
+        backup.annotations_mut().insert(annotation.to_owned(), "3.6.16".to_owned());
+        let id = id.to_owned();
+        is_superseded(&Seen {
+            backup: &backup,
+            cluster: None,
+            cluster_id: Some(&id),
+            pod: None,
+            has_image: true,
+        })
+    };
+    assert!(superseded("Failed", BEFORE_UPGRADE, "c2"));
+    assert!(!superseded("Failed", BEFORE_UPGRADE, "c1"));
+    assert!(!superseded("Completed", BEFORE_UPGRADE, "c2"));
+    assert!(!superseded("Failed", SCHEDULED, "c2"));
+}
