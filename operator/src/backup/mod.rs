@@ -12,12 +12,11 @@ mod drill;
 mod freshness;
 mod schedule;
 
-pub(crate) use attempt::SCHEDULED;
 pub use attempt::{Attempt, Seen, Step, held_up, next};
+pub(crate) use attempt::{SCHEDULED, is_superseded};
 pub(crate) use before::is_of_before;
 pub use drill::{DrillStep, drill, drilled};
 pub use freshness::{condition, status};
 pub use schedule::{Due, Schedule, due};
 
 pub use crate::observe::DrillCluster;
-pub(crate) use attempt::is_superseded;
