@@ -204,7 +204,7 @@ fn an_agent_that_writes_the_log_during_its_backup_is_not_restarted() {
 
 #[test]
 fn backups_for_the_log_back_off() {
-    let is_planned = |in_a_row: i64, minutes_ago| {
+    let is_planned = |in_a_row: i64, minutes_ago: i64| {
         let lost = Follower {
             made_from: Some("now".into()),
             wants_backup: Some(NOW),
