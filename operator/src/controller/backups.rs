@@ -37,8 +37,8 @@ use crate::{
     execute::{create_agent, delete_only, write_status},
     identity::{Identity, domain_of},
     observe::{
-        AgentPod, AgentState, BEFORE_RESTORE, CachesClosed, CachesSynced, DrillCluster, Stores,
-        agent_pod, is_owned_by,
+        AgentPod, AgentState, BEFORE_RESTORE, BEFORE_UPGRADE, CachesClosed, CachesSynced,
+        DrillCluster, Stores, agent_pod, is_owned_by,
     },
     resources::{
         FIELD_MANAGER,
@@ -146,7 +146,7 @@ async fn reconcile(backup: Arc<EtcdBackup>, context: Arc<Context>) -> Result<Req
         pod: pod.as_ref(),
         has_image: context.image.is_some(),
     };
-    if backup::is_superseded(&seen) {
+    if context.is_superseded(&seen).await? {
         return context.discard(&backup).await.map(|()| Requeue::await_change());
     }
     let now = context.backend.clock.now();
@@ -205,6 +205,19 @@ impl Context {
         let live = backups.get_opt(&backup.name_any()).await;
         let live = live.map_err(failed_to("read the backup"))?;
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
+    }
+
+    /// Reads a failed backup before an upgrade from the API server, because the cache drops the cluster ID of ended backups.
+    async fn is_superseded(&self, seen: &Seen<'_>) -> Result<bool, Failed> {
+        let cached = seen.backup;
+        let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
+        if !has_failed || !cached.annotations().contains_key(BEFORE_UPGRADE) {
+            return Ok(false);
+        }
+        let backups: Api<EtcdBackup> = self.api(&cached.namespace().unwrap_or_default());
+        let live = backups.get_opt(&cached.name_any()).await;
+        let live = live.map_err(failed_to("read the backup"))?;
+        Ok(live.is_some_and(|it| backup::is_superseded(&Seen { backup: &it, ..*seen })))
     }
 
     /// ID of the etcd cluster that there is. A cache that lags may have that of before a restore, so the API server is asked
