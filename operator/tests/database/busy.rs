@@ -70,7 +70,9 @@ async fn converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
     };
     tokio::time::timeout(Duration::from_secs(30), ready).await.expect("it becomes ready");
     restarted.end().await.expect("it ends well");
-    assert_eq!(folders.fetch("größe", &[]).await, Ok(format!("second {last}")));
+    let fetch = ["fetch", "--version", "3.6.0", "--data-dir", "new", "--cluster", "shop/demo"];
+    let restored = folders.run("größe", &fetch).await.expect("the latest state");
+    assert_eq!(restored["reached"]["revision"], last);
 }
 
 #[tokio::test]
