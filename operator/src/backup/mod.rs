@@ -12,8 +12,8 @@ mod drill;
 mod freshness;
 mod schedule;
 
-pub(crate) use attempt::SCHEDULED;
 pub use attempt::{Attempt, Seen, Step, held_up, next};
+pub(crate) use attempt::{SCHEDULED, is_superseded};
 pub(crate) use before::is_of_before;
 pub use drill::{DrillStep, drill, drilled};
 pub use freshness::{condition, status};
