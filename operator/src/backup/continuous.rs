@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::ContinuousStatus,
-    observe::{Backups, Follower},
+    observe::{Backups, Follower, LogView},
 };
 
 /// Nothing may be stored for this long before that is told, or for two intervals.
@@ -23,23 +23,27 @@ fn patience(backups: &Backups) -> SignedDuration {
 /// Status, reason and message of the condition; None where there is no news of it, or nobody wants it.
 pub(super) fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, String)> {
     let keep = &backups.options.continuous.as_ref()?.keep;
-    let Some(follower) = backups.log.follower.as_ref() else {
-        // A pod that is only being made anew is no news.
-        let refused = backups.latest.as_ref().and_then(|it| it.failing.as_ref())?;
-        return Some((false, "FallingBehind", format!("writes are not stored: {}", refused.1)));
-    };
-    if let Some(since) = follower.silent_since
-        && now.duration_since(since) >= patience(backups)
+    let (log, follower) = (&backups.log, backups.log.follower.as_ref());
+    let failing = backups.latest.as_ref().and_then(|it| it.failing.as_ref());
+    if let Some((_, why)) = failing.filter(|_| follower.is_none()) {
+        return Some((false, LogView::FALLING_BEHIND, format!("writes are not stored: {why}")));
+    }
+    if let Some(since) = log.stalled_since.or(follower.and_then(|it| it.silent_since))
+        && (log.was_behind || now.duration_since(since) >= patience(backups))
     {
         let latest = backups.latest.as_ref();
         let latest = latest.and_then(|it| Some((it.name.as_ref()?, it.time?)));
         let latest =
             latest.map(|(name, time)| format!("; the latest full backup, {name}, is of {time}"));
-        let why = follower.why.as_deref().unwrap_or("its pod does not say why");
+        let why = follower.map_or("its pod does not exist", |it| {
+            it.why.as_deref().unwrap_or("its pod does not say why")
+        });
         let message =
             format!("writes are not stored since {since}: {why}{}", latest.unwrap_or_default());
-        return Some((false, "FallingBehind", message));
+        return Some((false, LogView::FALLING_BEHIND, message));
     }
+    // A pod that is only being recreated is not reported.
+    follower?;
     let since = status(backups)?.since?.0;
     let message = format!(
         "every write is stored within seconds, and every moment since {since} can be restored, for {keep}"
@@ -66,7 +70,7 @@ mod tests {
     use super::*;
     use crate::{
         api::{BackupOptions, Continuous},
-        observe::{Follower, Latest, LogView},
+        observe::Latest,
     };
 
     fn at(text: &str) -> Timestamp {
@@ -85,7 +89,7 @@ mod tests {
                 time: Some(at("06:00:00")),
                 ..Latest::default()
             }),
-            log: LogView { follower: Some(follower), made_from: None, known },
+            log: LogView { follower: Some(follower), known, ..LogView::default() },
             ..Backups::default()
         }
     }
@@ -122,5 +126,19 @@ mod tests {
         assert_eq!(lost, ContinuousStatus::default());
         let again = status(&backups(Follower::default(), lost)).expect("it is wanted");
         assert_eq!(again.since, Some(Time(at("06:00:00"))));
+    }
+
+    #[test]
+    fn a_new_pod_does_not_reset_the_time_without_stored_writes() {
+        let reason = |backups: &Backups| condition(backups, at("07:05:00")).map(|it| it.1);
+        let mut recreated = backups(silent("07:04:30"), ContinuousStatus::default());
+        assert_eq!(reason(&recreated), None);
+        let mut after_restart = recreated.clone();
+        after_restart.log.was_behind = true;
+        assert_eq!(reason(&after_restart), Some("FallingBehind"));
+        recreated.log.stalled_since = Some(at("07:00:00"));
+        assert_eq!(reason(&recreated), Some("FallingBehind"));
+        recreated.log.follower = None;
+        assert_eq!(reason(&recreated), Some("FallingBehind"));
     }
 }

@@ -39,7 +39,7 @@ use crate::{
     api::{EtcdBackup, EtcdBackupStatus, EtcdCluster, EtcdUser, SpecVersion},
     object::Namespaced,
     observe::{LatestBackups, Packed, Packer, Stores},
-    resources::agent_pod::BACKUP_LABEL,
+    resources::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
 };
 
 /// Selects what the operator made.
@@ -372,7 +372,8 @@ fn undisturbed<K: Send + 'static>(
 
 /// The cluster that an object belongs to, by its label: claims and pods are owned by others.
 pub(super) fn cluster_of(object: &Touched) -> Option<ObjectRef<EtcdCluster>> {
-    let cluster = object.labels().get(INSTANCE)?;
+    // The pod of the continuous backup has no instance label, so that no Service of the user selects it.
+    let cluster = object.labels().get(INSTANCE).or_else(|| object.labels().get(CLUSTER_LABEL))?;
     Some(ObjectRef::new(cluster).within(&object.namespace()?))
 }
 

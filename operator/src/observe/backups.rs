@@ -43,7 +43,11 @@ impl Backups {
     ) -> Option<Self> {
         let mut members = status.members.iter();
         let others = members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none());
-        if desired.size == 0 && !others {
+        let is_stopped = desired.size == 0 && !others;
+        let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
+        let log =
+            LogView::of(stores, &desired.identity, continuous.is_some() && !is_stopped, status);
+        if is_stopped {
             // Nothing changes, and nobody can be read.
             return None;
         }
@@ -61,12 +65,6 @@ impl Backups {
             latest.revision = known.revision;
             latest.has_own_store = false;
         }
-        let is_continuous = options.continuous.is_some();
-        let log = LogView {
-            follower: stores.follower(&desired.identity).filter(|_| is_continuous),
-            made_from: None,
-            known: known.and_then(|it| it.continuous.clone()).unwrap_or_default(),
-        };
         Some(Self {
             log,
             options,

@@ -7,9 +7,11 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use kube::ResourceExt;
 
+use super::Stores;
 use crate::{
     agent::{WANTS_BACKUP, WANTS_POD},
-    api::ContinuousStatus,
+    api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
+    identity::Identity,
     resources::{agent_pod::AGENT, follow_pod::MADE_FROM},
 };
 
@@ -85,6 +87,37 @@ pub struct LogView {
     pub made_from: Option<String>,
     /// What the status says of it.
     pub known: ContinuousStatus,
+    /// Since when no pod has stored writes, if that was seen of an earlier pod or of this one.
+    pub stalled_since: Option<Timestamp>,
+    /// Whether the status reports `FallingBehind` already. Unlike `stalled_since`, this survives a restart of the operator.
+    pub was_behind: bool,
+}
+
+impl LogView {
+    /// The reason of the condition `BackedUp` while writes are not stored.
+    pub(crate) const FALLING_BEHIND: &str = "FallingBehind";
+
+    pub(super) fn of(
+        stores: &Stores,
+        identity: &Identity,
+        is_wanted: bool,
+        status: &EtcdClusterStatus,
+    ) -> Self {
+        let follower = stores.follower(identity).filter(|_| is_wanted);
+        let mut conditions = status.conditions.iter();
+        Self {
+            stalled_since: stores.latest_backups.track_stall(
+                identity,
+                is_wanted,
+                follower.as_ref(),
+            ),
+            was_behind: conditions
+                .any(|it| it.type_ == BACKED_UP && it.reason == Self::FALLING_BEHIND),
+            follower,
+            made_from: None,
+            known: status.backup.as_ref().and_then(|it| it.continuous.clone()).unwrap_or_default(),
+        }
+    }
 }
 
 /// How its container ended the last time.

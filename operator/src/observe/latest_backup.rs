@@ -17,7 +17,7 @@ use kube::{
     runtime::{reflector::Store, watcher::Event},
 };
 
-use super::agents::is_at_work;
+use super::{Follower, agents::is_at_work};
 use crate::{
     api::EtcdBackup,
     identity::Identity,
@@ -43,6 +43,8 @@ struct Known {
     clusters: BTreeMap<Key, Latest>,
     /// Namespaces and names of all EtcdBackups, while they are being listed.
     listed: BTreeSet<Key>,
+    /// Since when the continuous backup has not stored writes, with the UID of the cluster.
+    stalls: BTreeMap<Key, (String, Timestamp)>,
 }
 
 impl LatestBackups {
@@ -86,6 +88,24 @@ impl LatestBackups {
                 && pod.metadata.namespace.as_ref() == Some(&identity.namespace)
                 && is_at_work(pod)
         })
+    }
+
+    /// Records the state of the continuous backup's pod, and returns since when neither it nor its predecessors have stored writes.
+    pub(super) fn track_stall(
+        &self,
+        identity: &Identity,
+        is_wanted: bool,
+        pod: Option<&Follower>,
+    ) -> Option<Timestamp> {
+        let key = (identity.namespace.clone(), identity.name.clone());
+        let stalls = &mut self.lock().stalls;
+        let earlier = stalls.remove(&key).filter(|(uid, _)| *uid == identity.uid);
+        if !is_wanted || pod.is_some_and(|it| it.silent_since.is_none()) {
+            return None;
+        }
+        let since = earlier.map(|(_, since)| since).or(pod.and_then(|it| it.silent_since))?;
+        stalls.insert(key, (identity.uid.clone(), since));
+        Some(since)
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
@@ -357,5 +377,31 @@ mod tests {
         assert_eq!(seen(&all).for_log.len(), 2);
         all.reverse();
         assert_eq!(seen(&all).for_log.len(), 2);
+    }
+
+    #[test]
+    fn a_stall_outlasts_its_pod_until_writes_are_stored_or_not_wanted() {
+        let identity = Identity {
+            name: "demo".to_owned(),
+            namespace: "n".to_owned(),
+            uid: "u".to_owned(),
+            domain: "cluster.local".to_owned(),
+            secure_peers: false,
+            volumes: None,
+        };
+        let at = |second| Timestamp::from_second(second).ok();
+        let silent = |second| Some(Follower { silent_since: at(second), ..Follower::default() });
+        let known = LatestBackups::default();
+        for (is_wanted, pod, expected) in [
+            (true, silent(1), at(1)),
+            (true, None, at(1)),
+            (true, silent(80), at(1)),
+            (true, Some(Follower::default()), None),
+            (true, silent(200), at(200)),
+            (false, None, None),
+            (true, silent(300), at(300)),
+        ] {
+            assert_eq!(known.track_stall(&identity, is_wanted, pod.as_ref()), expected);
+        }
     }
 }

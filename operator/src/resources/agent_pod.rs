@@ -42,7 +42,7 @@ pub(crate) const ETCDUTL: &str = "/usr/local/bin/etcdutl";
 /// The label with the name of the EtcdBackup that a pod works for.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
 /// The label with the name of the cluster that such a pod reads: members may have to keep away from the usual one.
-pub(super) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
+pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 pub(super) const INSTANCE: &str = "app.kubernetes.io/instance";
 
 /// Name of the cluster that the pod of a backup reads. Earlier releases have only the usual label.
