@@ -2,6 +2,7 @@
 //!
 //! Statement: members that the user runs himself leave only by his word, which names them. And where they were a cluster
 //! before any member of the EtcdCluster joined them, they are a majority by themselves until that word has named all.
+//! The user may withdraw the annotation: the members that were promoted under it keep their votes, and no further one gets one.
 //! Source: this project's promise: whatever becomes of members that joined, a cut, a deletion or a change of mind
 //! costs the cluster that they joined nothing.
 
@@ -18,6 +19,10 @@ const WORD: &str = "remove-members";
 pub struct OthersDecide {
     others: BTreeSet<u64>,
     hosts: BTreeSet<u64>,
+    /// The voters that have been checked.
+    voters: BTreeSet<u64>,
+    /// Whether the annotation named all hosts when the membership was last seen, or at any time since.
+    was_approved: bool,
 }
 
 impl Invariant for OthersDecide {
@@ -55,22 +60,27 @@ impl OthersDecide {
         look: &Observation,
         is_named: impl Fn(&u64) -> bool,
     ) -> Option<String> {
-        let (_, list) = look.newest_list()?;
+        let Some((_, list)) = look.newest_list() else {
+            self.was_approved |= !self.hosts.is_empty() && self.hosts.iter().all(is_named);
+            return None;
+        };
         if list.ids().is_subset(&self.others) {
             self.hosts = list.voters();
         }
         let voters = list.voters();
         let hosts: Vec<&u64> = voters.intersection(&self.hosts).collect();
-        let needed = voters.len() / 2 + 1;
-        (!hosts.is_empty() && hosts.len() < needed && !hosts.iter().all(|id| is_named(id))).then(
-            || {
-                format!(
-                    "{} of {} voters were there before, and could not go on alone",
-                    hosts.len(),
-                    voters.len()
-                )
-            },
-        )
+        let is_approved = hosts.iter().all(|id| is_named(id));
+        // A promotion happens between two observations, so the annotation counts at either of them.
+        let may_promote = std::mem::replace(&mut self.was_approved, is_approved) || is_approved;
+        let has_promoted = !voters.is_subset(&self.voters);
+        self.voters.extend(&voters);
+        (has_promoted && !may_promote && hosts.len() <= voters.len() / 2).then(|| {
+            format!(
+                "{} of {} voters were there before, and could not go on alone",
+                hosts.len(),
+                voters.len()
+            )
+        })
     }
 }
 
@@ -109,6 +119,16 @@ mod tests {
         assert_eq!(judged(named(seen(3, 6))), None);
         let mut added_later = OthersDecide::default();
         assert_eq!(added_later.judge(&seen(1, 6)), None);
+    }
+
+    #[test]
+    fn a_withdrawn_approval_covers_earlier_promotions_only() {
+        let mut rule = OthersDecide::default();
+        assert_eq!(rule.judge(&seen(1, 3)), None);
+        assert_eq!(rule.judge(&named(seen(2, 6))), None);
+        assert_eq!(rule.judge(&seen(3, 6)), None);
+        assert_eq!(rule.judge(&seen(4, 6)), None);
+        assert!(rule.judge(&seen(5, 7)).expect("a violation").contains("3 of 7 voters"));
     }
 
     #[test]
