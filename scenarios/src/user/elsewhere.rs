@@ -4,11 +4,14 @@
 //! Always holds: no operator has a part in it, and clients know its address beside that of the EtcdCluster.
 //! Deliberately does not know: when any of that makes sense; see [`Story`](crate::scenario::story::Story).
 
+use std::time::Duration;
+
 use etcd_client::{Client as Etcd, Error, MemberAddOptions};
 use kube::api::{DeleteParams, Patch, PatchParams};
-use operator::identity::{RECOVERY_ANNOTATION, REMOVE_MEMBERS_ANNOTATION};
+use operator::identity::{RECOVERY_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION};
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
+use tokio::time::{Instant, sleep};
 
 use super::{
     Cluster, Told, User,
@@ -18,7 +21,7 @@ use super::{
 };
 use crate::{
     kubectl::{Addressed, WayIn, pods, unless_gone},
-    world::Done,
+    world::{Done, WorldFailed},
 };
 
 /// Name of the StatefulSet, and of the Service by which its members and clients find it.
@@ -26,6 +29,9 @@ pub(super) const NAME: &str = "elsewhere";
 
 /// The first release with that flag.
 const SINCE_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
+
+/// The time that the operator gets to notice members that were added by hand.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {
     /// Begins a cluster there, and waits until it serves.
@@ -50,12 +56,12 @@ impl User {
     }
 
     /// Does what the advice to set this annotation asks for first: external members must not start again after their
-    /// removal, and must not run at all after a quorum recovery.
+    /// removal, and must not run at all after a quorum recovery or a restore.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> Done {
         match annotation {
             _ if !self.endpoint.is_also_elsewhere() => Ok(()),
             REMOVE_MEMBERS_ANNOTATION => self.orphan_external_members().await,
-            RECOVERY_ANNOTATION => self.delete_external_members().await,
+            RECOVERY_ANNOTATION | RESTORE_ANNOTATION => self.delete_external_members().await,
             _ => Ok(()),
         }
     }
@@ -82,11 +88,31 @@ impl User {
             self.write_elsewhere(cluster, ordinal + 1, &initial, "existing").await?;
             self.with_etcd(async |client| promote(client, &url).await).await?;
         }
-        Ok(())
+        self.await_external_voters(&cluster.name, size).await
+    }
+
+    /// Waits until `status.members` lists the new voters, as the manual asks. Before that, an operator that cannot reach etcd
+    /// has no way to know that stopping its pods would cost other members their majority.
+    async fn await_external_voters(&self, cluster: &str, count: u32) -> Done {
+        let began = Instant::now();
+        while began.elapsed() < STATUS_TIMEOUT {
+            let object = self.cluster_object(cluster).await?.unwrap_or_default();
+            let members = object["status"]["members"].as_array().into_iter().flatten();
+            let voters = members.filter(|it| it["learner"] != true);
+            let names: Vec<&str> = voters.filter_map(|it| it["name"].as_str()).collect();
+            if (0..count).all(|ordinal| names.contains(&format!("{NAME}-{ordinal}").as_str())) {
+                return Ok(());
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        Err(WorldFailed::Kubernetes {
+            doing: "see the external members in status.members".to_owned(),
+            why: format!("they are not listed as voters after {STATUS_TIMEOUT:?}"),
+        })
     }
 
     /// Its pods, once there are some.
-    pub(super) async fn read_elsewhere(&self) -> Result<Vec<Addressed>, crate::world::WorldFailed> {
+    pub(super) async fn read_elsewhere(&self) -> Result<Vec<Addressed>, WorldFailed> {
         if !self.endpoint.is_also_elsewhere() {
             return Ok(Vec::new());
         }
@@ -131,11 +157,13 @@ impl User {
             command.push("--max-learners=2".to_owned());
         }
         let labels = json!({"app": NAME});
+        // The claim and the memory limit satisfy the LimitRange and the ResourceQuota that a scenario may have created.
         let claim = json!({"metadata": {"name": "data"}, "spec": {
-            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}});
+            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}}}});
         let container = json!({
             "name": "etcd", "image": image,
             "command": command,
+            "resources": {"requests": {"memory": "64Mi"}, "limits": {"memory": "4Gi"}},
             "env": [{"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
             "volumeMounts": [{"name": "data", "mountPath": "/var/lib/etcd"}],
         });

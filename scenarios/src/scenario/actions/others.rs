@@ -197,7 +197,7 @@ pub static LEAVE_ELSEWHERE: Row = Row {
 
 pub static ADD_ELSEWHERE: Row = Row {
     words: "add <size> members elsewhere",
-    meaning: "the user adds members of his own to the cluster by hand, one after the other",
+    meaning: "the user adds members of his own to the cluster by hand, one after the other, and waits until the status lists them",
     tell: |story, it| {
         story.exists()?;
         story.elsewhere.is_none().then_some(()).ok_or_else(|| ELSEWHERE.to_owned())?;
