@@ -33,6 +33,7 @@ pub async fn observe(
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Observed {
+    observed.status.guest |= others::is_guest_pruned(identity, &observed);
     let (reports, answers) = futures::join!(
         reports(identity, &observed, dial, connections),
         others::ask(
@@ -69,7 +70,7 @@ pub async fn observe(
         observed.compare_first_member(&list);
     }
     observed.corruption = corruption(&observed, dial, connections).await;
-    let unreached = others::unreached(&observed, dial, connections).await;
+    let unreached = others::unreached(identity, &observed, dial, connections).await;
     observed.others.reach_is_unknown = unreached.is_none();
     observed.others.unreached = unreached.unwrap_or_default();
     if let Some(Host { endpoints, found }) = &mut observed.others.host {

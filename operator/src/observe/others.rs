@@ -15,12 +15,13 @@ use super::{
     look::{REPORT_WITHIN, STRAGGLER_WITHIN},
 };
 use crate::{
-    api::EtcdCluster,
+    api::{EtcdCluster, MemberStatus},
     backend::Dial,
     causes::chain,
     etcd::{Member, MemberReport, WANTS_LOGIN},
-    identity::{METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
+    identity::{Identity, METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
     page::{labelled, metric},
+    quorum::quorum,
 };
 
 /// Members that somebody else runs.
@@ -32,7 +33,7 @@ pub struct Others {
     pub answers: BTreeMap<String, Result<MemberReport, String>>,
     /// Those that are to leave, on the user's word.
     pub dismissed: BTreeSet<u64>,
-    /// Learners to which the leader has no connection.
+    /// Learners, and external voters that do not answer, to which the leader has no connection.
     pub unreached: BTreeSet<u64>,
     /// Whether the leader could not be asked for that.
     pub reach_is_unknown: bool,
@@ -69,6 +70,8 @@ pub struct HostMember {
     pub report: MemberReport,
     /// The largest database that it takes, in bytes. Not every release tells.
     pub quota: Option<i64>,
+    /// Whether the operator can read `/metrics` at its client URL.
+    pub serves_metrics: bool,
 }
 
 /// The IDs in a user's word, if it is for this cluster.
@@ -111,6 +114,19 @@ impl Others {
     pub fn reports(&self) -> impl Iterator<Item = &MemberReport> {
         self.answers.values().flatten()
     }
+
+    /// Whether the `remove-members` annotation names this member.
+    pub(crate) fn is_dismissed(&self, member: &MemberStatus) -> bool {
+        u64::from_str_radix(&member.id, 16).is_ok_and(|id| self.dismissed.contains(&id))
+    }
+}
+
+/// Whether `status.guest` may have been pruned while external members had the majority. An older CRD prunes that field
+/// together with the members' `endpoints`, which a majority of voters never lacks otherwise.
+pub(super) fn is_guest_pruned(identity: &Identity, observed: &Observed) -> bool {
+    let voters = observed.status.members.iter().filter(|it| !it.learner).count();
+    let external = observed.recorded_others(identity).filter(|it| !it.learner);
+    external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
 }
 
 /// Asks at each of these addresses. Once so many members have answered as there are, the rest is not waited for long: some
@@ -224,9 +240,10 @@ async fn says(
             Ok(Ok((report, database))) => {
                 let told = Some(database.quota).filter(|quota| *quota > 0);
                 let page = page_at(url, dial, connections).await;
+                let serves_metrics = page.is_some();
                 let counted = page.and_then(|page| metric(&page, QUOTA));
                 let counted = counted.and_then(|it| i64::try_from(it).ok());
-                return Ok(HostMember { report, quota: told.or(counted) });
+                return Ok(HostMember { report, quota: told.or(counted), serves_metrics });
             }
             Ok(Err(error)) => why = format!("{url}: {error}"),
             Err(_) => why = format!("{url}: no answer in time"),
@@ -244,7 +261,10 @@ const CONNECTED: &str = "etcd_network_active_peers";
 async fn page_at(url: &str, dial: &dyn Dial, connections: &Connections) -> Option<String> {
     let (_, host, port) = address(url).ok()?;
     for host in connections.full_names(&host) {
-        if let Ok(page) = dial.page(&host, port, "/metrics").await {
+        // A proxy or a TLS listener may answer with an error page.
+        if let Ok(page) = dial.page(&host, port, "/metrics").await
+            && page.contains("etcd_server_")
+        {
             return Some(page);
         }
     }
@@ -253,15 +273,24 @@ async fn page_at(url: &str, dial: &dyn Dial, connections: &Connections) -> Optio
 
 /// Learners of ours that the leader does not reach. etcd promotes them all the same, and then counts on them. None where the
 /// leader does not tell.
+///
+/// External voters that do not answer are included, since etcd adds no member while it does not reach one of them.
 pub(super) async fn unreached(
+    identity: &Identity,
     observed: &Observed,
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Option<BTreeSet<u64>> {
     let members = observed.membership.members().unwrap_or_default();
-    let learners = members.iter().filter(|it| it.learner && !it.client_urls.is_empty());
-    let learners: BTreeSet<u64> = learners.map(|it| it.id).collect();
-    if learners.is_empty() || observed.others.urls.is_empty() {
+    let is_in_doubt = |member: &&Member| {
+        if member.learner {
+            return !member.client_urls.is_empty();
+        }
+        identity.ordinal_of_member(&member.peer_urls).is_none()
+            && observed.report_of(member.id).is_none()
+    };
+    let in_doubt: BTreeSet<u64> = members.iter().filter(is_in_doubt).map(|it| it.id).collect();
+    if in_doubt.is_empty() || observed.others.urls.is_empty() {
         return Some(BTreeSet::new());
     }
     let page = page_of_leader(observed, dial, connections).await?;
@@ -269,7 +298,7 @@ pub(super) async fn unreached(
         let label = format!("Remote=\"{id:x}\"");
         labelled(&page, CONNECTED, &label).is_some_and(|count| count > 0)
     };
-    Some(learners.into_iter().filter(|id| !is_reached(id)).collect())
+    Some(in_doubt.into_iter().filter(|id| !is_reached(id)).collect())
 }
 
 async fn page_of_leader(
@@ -316,6 +345,31 @@ mod tests {
         for wrong in ["etcd.shop.svc:2379", "http://etcd", "ftp://a:1", ""] {
             assert!(address(wrong).is_err_and(|why| why.contains("http://")), "{wrong}");
         }
+    }
+
+    #[test]
+    fn an_external_majority_without_endpoints_shows_a_pruned_status() {
+        let identity = Identity {
+            name: "demo".into(),
+            namespace: "default".into(),
+            uid: "5f3e1c00-1111".into(),
+            domain: "cluster.local".into(),
+            secure_peers: false,
+            volumes: None,
+        };
+        let is_pruned = |names: &[&str], endpoints: &[String]| {
+            let mut observed = Observed::default();
+            observed.status.members.extend(names.iter().map(|name| MemberStatus {
+                name: (*name).to_owned(),
+                endpoints: endpoints.to_vec(),
+                ..MemberStatus::default()
+            }));
+            is_guest_pruned(&identity, &observed)
+        };
+        assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
+        assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));
+        assert!(!is_pruned(&["old-0", "demo-0"], &[]));
+        assert!(!is_pruned(&[], &[]));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Action, Cluster, Removal, Step, Waiting, cluster::CLOSE_ENOUGH, database_format, evacuate,
-    fence, moves, others,
+    fence, join, moves, others,
 };
 use crate::{etcd::Member, validate::Desired, version::EtcdVersion};
 
@@ -90,6 +90,14 @@ fn out_of_reach(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) ->
     let url = cluster.desired.identity.peer_url(ordinal);
     if others.unreached.contains(&id) {
         return Some(format!("the leader does not reach it at {url}"));
+    }
+    let external_leader = cluster.others.iter().find(|it| Some(it.id) == cluster.observed.leader());
+    if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
+        return Some(format!(
+            "the leader is {}; {}",
+            cluster.name_of(leader.id),
+            join::NEEDS_METRICS
+        ));
     }
     let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
     let is_young = started.is_none_or(|it| now.duration_since(it) < DIALS_WITHIN);

@@ -19,6 +19,9 @@ use crate::{
 /// The first release of 3.5 whose learners are not ready: before, clients are sent to one that waits for the user's word.
 const LEARNERS_WAIT_ASIDE: u16 = 19;
 
+/// Only the leader's metrics show whether it reaches a learner, and any voter may become the leader.
+pub(super) const NEEDS_METRICS: &str = "the operator cannot read /metrics at its client URL, and needs that to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
+
 /// Whether it can be joined. None where nothing is to be.
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let host = observed.others.host.as_ref()?;
@@ -92,7 +95,7 @@ fn unfit(desired: &Desired, host: &HostCluster, member: &Member) -> Option<Strin
             "it is a learner, and etcd takes one at a time: promote or remove it first".to_owned(),
         );
     }
-    let HostMember { report, .. } = match host.says.get(&member.id) {
+    let HostMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
         Some(Ok(says)) => says,
         Some(Err(why)) => {
             return Some(format!(
@@ -107,8 +110,15 @@ fn unfit(desired: &Desired, host: &HostCluster, member: &Member) -> Option<Strin
     if let Some(error) = report.errors.first() {
         return Some(format!("it reports {}: mend that first", error.trim()));
     }
-    let Ok(runs) = report.version.parse::<EtcdVersion>() else {
-        return Some(format!("it runs {:?}, which is no release of etcd", report.version));
+    if !serves_metrics {
+        return Some(format!("{NEEDS_METRICS}, or begin with a snapshot instead"));
+    }
+    incompatible_version(desired, &report.version)
+}
+
+fn incompatible_version(desired: &Desired, version: &str) -> Option<String> {
+    let Ok(runs) = version.parse::<EtcdVersion>() else {
+        return Some(format!("it runs {version:?}, which is no release of etcd"));
     };
     if let Err(faulty) = runs.check() {
         let least = faulty.least;

@@ -41,6 +41,33 @@ pub struct Survivor {
     pub index: u64,
 }
 
+/// A learner's copy of the data. It can be restored, but etcd cannot restart a cluster from it: with `force-new-cluster`
+/// a learner panics with "removed all voters".
+pub(super) struct LearnerCopy {
+    pub(super) ordinal: u32,
+    pub(super) id: u64,
+    /// Unknown while the learner does not run.
+    pub(super) revision: Option<i64>,
+}
+
+impl LearnerCopy {
+    /// The copy with the highest revision, if any learner has received data and still has it.
+    pub(super) fn newest(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Self> {
+        let learners = observed.status.members.iter().filter(|it| it.learner);
+        let copies = learners.filter_map(|member| {
+            let (ordinal, id) = (desired.identity.ordinal_of_name(&member.name)?, hex(&member.id)?);
+            // The status records a volume once the member has answered on it.
+            let has_received_data = member.volume.is_some()
+                || observed.report_of(id).is_some()
+                || observed.unserved.get(&ordinal).is_some_and(|applied| *applied > 0);
+            let revision = observed.revisions.get(&ordinal).and_then(|it| i64::try_from(*it).ok());
+            (has_received_data && damage::of(observed, ordinal, id, now).is_none())
+                .then_some(Self { ordinal, id, revision })
+        });
+        copies.max_by_key(|it| (it.revision, Reverse(it.ordinal)))
+    }
+}
+
 impl Loss {
     pub(super) fn of(desired: &Desired, observed: &Observed, now: Timestamp) -> Self {
         let mut loss = Self::default();

@@ -3,11 +3,14 @@
 //! Owns: who joins next, who leads next, and whether a member that answers may leave.
 //! Always holds: whoever leads hands over before it goes.
 
-use super::{Action, Cluster, Refusal, Step, Waiting};
+use super::{Action, Cluster, Refusal, Step, Waiting, others};
 
 /// The lowest free ordinal. Above the members nothing may be left of whoever had it before; between
 /// them the volume is on its way out and goes when the pod is restarted.
 pub(super) fn add(cluster: &Cluster<'_>) -> Step {
+    if let Some(waiting) = others::blocking_voter(cluster) {
+        return Step::Wait(waiting);
+    }
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
     let leftover = |what| {
         Step::Wait(Waiting::Leftovers { member: cluster.desired.identity.member(ordinal), what })

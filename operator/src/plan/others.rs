@@ -151,19 +151,37 @@ fn names(cluster: &Cluster<'_>) -> String {
 /// What is said instead of a way to begin anew from a member here, while those who were there before may serve without
 /// it: beginning anew would end them as soon as both sides meet again.
 pub(super) fn may_serve_elsewhere(identity: &Identity, observed: &Observed) -> Option<Advice> {
-    let named = &observed.others.dismissed;
-    let stays = |id: &str| u64::from_str_radix(id, 16).is_ok_and(|id| !named.contains(&id));
-    let others = observed.recorded_others(identity).filter(|it| !it.learner);
-    let others: Vec<_> = others.filter(|it| observed.status.guest && stays(&it.id)).collect();
-    if others.is_empty() {
-        return None;
-    }
-    let names: Vec<&str> = others.iter().map(|it| it.name.as_str()).collect();
-    let approval = removal(identity, others.iter().map(|it| it.id.clone()));
+    let (names, approval) =
+        removal_of_voters(identity, observed).filter(|_| observed.status.guest)?;
     let word = approval.command(identity);
     let message = format!(
-        "{} were there before, and serve without the members here: have both sides reach each other again. Only if those never start again, say so first: {word}",
-        names.join(", ")
+        "{names} were there before, and serve without the members here: have both sides reach each other again. Only if those never start again, say so first: {word}"
     );
     Some(Advice { message, approvals: vec![approval] })
+}
+
+/// The names of the external voters in the status and the annotation that removes them, unless it names them all already.
+/// The new value replaces the current one, so it repeats the members that are named there.
+pub(super) fn removal_of_voters(
+    identity: &Identity,
+    observed: &Observed,
+) -> Option<(String, Approval)> {
+    let voters = || observed.recorded_others(identity).filter(|it| !it.learner);
+    let names = voters().filter(|it| !observed.others.is_dismissed(it)).map(|it| it.name.as_str());
+    let names: Vec<&str> = names.collect();
+    let approval = removal(identity, voters().map(|it| it.id.clone()));
+    (!names.is_empty()).then(|| (names.join(", "), approval))
+}
+
+/// etcd adds no member while a voter is down, and only the user can repair or remove an external one. A voter that only the
+/// operator fails to reach does not block anything.
+pub(super) fn blocking_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let observed = cluster.observed;
+    let is_down =
+        |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
+    let mut voters = cluster.other_voters().map(|it| it.id);
+    let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
+    let (why, way_out) = (cluster.why_unhealthy(id), way_out(cluster, id)?);
+    let why = format!("{why}; etcd adds no member meanwhile; {way_out}");
+    Some(Waiting::VoterUnhealthy { member: cluster.name_of(id), why })
 }

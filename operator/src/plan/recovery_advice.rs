@@ -1,13 +1,17 @@
-//! The advice for a cluster that has lost quorum: recover from a surviving member, or restore from the backup store.
+//! The advice for a cluster that has lost quorum: recover from a surviving voter, restore a learner's copy, or restore from
+//! the backup store.
 //!
 //! The first command in the advice is the one that reaches the highest revision.
 
 use jiff::Timestamp;
 
-use super::{Approval, Loss, Survivor, restore_request::outage_start};
+use super::{
+    Approval, Loss, Survivor, loss::LearnerCopy, others, recover::DOOMED,
+    restore_request::outage_start,
+};
 use crate::{
     agent::LATEST_TARGET,
-    identity::{Identity, RECOVERY_ANNOTATION, RESTORE_ANNOTATION},
+    identity::{DATA_MOUNT, Identity, RECOVERY_ANNOTATION, RESTORE_ANNOTATION, data_dir},
     observe::{OUTAGE, Observed},
     restorable::{Copies, Restorable, Source},
     validate::Desired,
@@ -28,21 +32,87 @@ pub(super) fn advice(
     approval: Option<String>,
     now: Timestamp,
 ) -> Advice {
-    match (loss.survivors.first().zip(approval), loss.silent.first()) {
-        (Some((survivor, approval)), _) => {
-            with_survivor(desired, observed, survivor, approval, now)
+    let learner = LearnerCopy::newest(desired, observed, now).filter(|_| approval.is_some());
+    if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
+        let mut advice = with_survivor(desired, observed, survivor, approval, now);
+        if let Some(learner) = learner.filter(|it| is_ahead_of(it, survivor, observed)) {
+            let steps = restore_learner(desired, observed, &learner);
+            advice.message = format!("{steps}. The alternative loses more: {}", advice.message);
         }
-        (None, Some((member, _))) => Advice {
-            message: format!(
-                "no member with data answers yet; {member} still has its volume: bring back its node"
-            ),
-            approvals: Vec::new(),
-        },
-        (None, None) => without_survivor(desired, observed, now),
+        return advice;
     }
+    let waiting = await_silent_voters(&desired.identity, observed, loss, learner.is_some());
+    let Some(mut advice) = waiting else {
+        return without_survivor(desired, observed, learner.as_ref(), now);
+    };
+    // While the user has yet to give up on external members, the cluster cannot be stopped.
+    if let Some(learner) = learner.filter(|_| advice.approvals.is_empty()) {
+        let steps = restore_learner(desired, observed, &learner);
+        advice.message = format!("{}; {steps}", advice.message);
+    }
+    advice
 }
 
-fn without_survivor(desired: &Desired, observed: &Observed, now: Timestamp) -> Advice {
+/// The advice while a voter that does not answer may still have the data. An external member counts until the user has
+/// named it in the `remove-members` annotation.
+fn await_silent_voters(
+    identity: &Identity,
+    observed: &Observed,
+    loss: &Loss,
+    has_learner: bool,
+) -> Option<Advice> {
+    let may_return = |member: &str| {
+        identity.ordinal_of_name(member).is_some() || observed.others.reports().next().is_some()
+    };
+    let silent = loss.silent.iter().find(|(member, _)| may_return(member));
+    let (mut steps, mut approvals) = (Vec::new(), Vec::new());
+    if let Some((member, _)) = silent {
+        steps.push(format!("{member} still has its volume: bring back its node"));
+    }
+    // Giving up on external members helps only if that leaves a backup or a learner to continue with.
+    let external = others::removal_of_voters(identity, observed);
+    if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
+        let command = removal.command(identity);
+        steps.push(format!(
+            "bring back the external members ({names}), or confirm that they will never start again: {command}"
+        ));
+        approvals.push(removal);
+    }
+    let role = if has_learner { "voter" } else { "member" };
+    let message = format!("no {role} with data answers yet; {}", steps.join("; "));
+    (!steps.is_empty()).then_some(Advice { message, approvals })
+}
+
+fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) -> bool {
+    let revision = observed.revisions.get(&survivor.ordinal).and_then(|it| i64::try_from(*it).ok());
+    let stored = Restorable::of(in_store(observed)).in_store();
+    revision.is_some() && learner.revision > revision.max(stored)
+}
+
+/// How to continue with a learner's copy. Its database file can be restored whether or not the learner serves clients.
+fn restore_learner(desired: &Desired, observed: &Observed, learner: &LearnerCopy) -> String {
+    let identity @ Identity { name, namespace, .. } = &desired.identity;
+    let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
+    let member = identity.member(learner.ordinal);
+    let copy = format!("the learner {member} has a copy of the data (revision {revision})");
+    if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
+        return format!("{copy}, but {DOOMED}");
+    }
+    let (claim, directory) = (identity.claim(learner.ordinal), data_dir(learner.id));
+    let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
+    format!(
+        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought back, run `kubectl scale \
+         etcdcluster {name} -n {namespace} --replicas 0`, and create an EtcdCluster of another name with `bootstrap: \
+         {{restore: {{store: {{volume: {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
+    )
+}
+
+fn without_survivor(
+    desired: &Desired,
+    observed: &Observed,
+    learner: Option<&LearnerCopy>,
+    now: Timestamp,
+) -> Advice {
     let restore = restore(observed, now);
     let any = request("BACKUP", observed, now);
     let revision = Restorable::of(in_store(observed)).in_store().filter(|_| knows_log(observed));
@@ -51,10 +121,19 @@ fn without_survivor(desired: &Desired, observed: &Observed, now: Timestamp) -> A
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
         (None, _) => "go back to an EtcdBackup".to_owned(),
     };
-    let message = format!(
-        "no member with data answers: bring back a node or a volume of one, or {what}, which keeps the volumes: {}",
-        restore.as_ref().unwrap_or(&any).command(&desired.identity)
-    );
+    let command = restore.as_ref().unwrap_or(&any).command(&desired.identity);
+    let fence = fence_others(&desired.identity, observed);
+    let from_store = format!("{what}, which keeps the volumes: {command}{fence}");
+    let message = match learner.map(|it| (it.revision, restore_learner(desired, observed, it))) {
+        None => format!(
+            "no member with data answers: bring back a node or a volume of one, or {from_store}"
+        ),
+        Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
+        Some((Some(copied), steps)) if Some(copied) <= revision => {
+            format!("no voter with data answers: bring one back, or {from_store}; {steps}")
+        }
+        Some((_, steps)) => format!("no voter with data answers; {steps}. Or {from_store}"),
+    };
     Advice { message, approvals: restore.into_iter().collect() }
 }
 

@@ -244,7 +244,7 @@ fn another_minor_release_waits_until_the_others_have_left() {
 }
 
 /// What is planned for a new cluster that is to join one like this.
-fn joining(change: impl FnOnce(&mut Desired, &mut HostCluster)) -> Plan {
+pub(super) fn joining(change: impl FnOnce(&mut Desired, &mut HostCluster)) -> Plan {
     let (mut desired, mut observed) = read("want 3 on 3.5.21");
     let members: Vec<Member> = (0..3)
         .map(|number: u64| Member {
@@ -268,7 +268,7 @@ fn joining(change: impl FnOnce(&mut Desired, &mut HostCluster)) -> Plan {
             db_size: 20480,
             errors: Vec::new(),
         };
-        (member.id, Ok(HostMember { report, quota: Some(2 << 30) }))
+        (member.id, Ok(HostMember { report, quota: Some(2 << 30), serves_metrics: true }))
     });
     let says = says.collect();
     let mut found = HostCluster { id: 0xc, members, says, authenticates: false };

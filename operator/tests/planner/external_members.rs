@@ -1,0 +1,82 @@
+//! External members that are down, or whose metrics the operator cannot read.
+
+use operator::{observe::Membership, plan::plan, report};
+
+use super::{
+    check,
+    others::joining,
+    sketch::{NOW, read},
+};
+
+const ONE_IS_DOWN: &str = "want 3 on 3.5.21 bootstrapped
+    demo-0 leader
+    demo-1 voter
+    other etcd0 voter down";
+
+#[test]
+fn growth_waits_for_an_external_voter_that_the_leader_does_not_reach() {
+    check(ONE_IS_DOWN, "2 pods, 2 configs, add member 2 as learner");
+
+    let (desired, mut observed) = read(ONE_IS_DOWN);
+    observed.others.unreached.insert(0xe0);
+    let plan = plan(&desired, &observed, NOW);
+    assert_eq!(plan.action, None);
+    assert_eq!(plan.approvals[0].value, "5f3e1c00/e0");
+    let message = plan.waiting.expect("a reason").to_string();
+    assert!(message.contains("remove-members=5f3e1c00/e0"), "{message}");
+}
+
+#[test]
+fn a_dead_external_voter_is_removed_before_the_cluster_grows() {
+    check(
+        &format!("{ONE_IS_DOWN}\n dismiss etcd0"),
+        "2 pods, 2 configs, remove member etcd0 (e0), which somebody else runs, as requested by the annotation",
+    );
+}
+
+#[test]
+fn the_advised_annotation_repeats_the_members_that_are_named_already() {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         guest
+         other etcd0 voter down
+         other etcd1 voter down
+         demo-0 voter alone
+         dismiss etcd0",
+    );
+    observed.status.members = report::member_statuses(&desired, &observed, NOW);
+    observed.membership = Membership::Unknown { why: "no leader".to_owned() };
+    assert_eq!(plan(&desired, &observed, NOW).approvals[0].value, "5f3e1c00/e0,e1");
+}
+
+#[test]
+fn a_cluster_is_not_joined_if_a_member_serves_no_metrics() {
+    let plan = joining(|_, host| {
+        let follower = host.says.get_mut(&0xe2).and_then(|it| it.as_mut().ok());
+        follower.expect("a member").serves_metrics = false;
+    });
+    let waiting = plan.waiting.expect("a reason");
+    assert_eq!(waiting.reason(), "JoinRefused");
+    let message = waiting.to_string();
+    assert!(
+        message.contains("etcd2: ") && message.contains("--listen-client-http-urls"),
+        "{message}"
+    );
+}
+
+#[test]
+fn a_learner_that_waits_for_the_leaders_metrics_names_the_cause() {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         guest
+         other etcd0 leader
+         other etcd1 voter
+         demo-0 learner started old",
+    );
+    observed.others.reach_is_unknown = true;
+    let message = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
+    assert!(
+        message.contains("etcd0") && message.contains("--listen-client-http-urls"),
+        "{message}"
+    );
+}
