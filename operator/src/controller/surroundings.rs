@@ -13,7 +13,7 @@ use kube::{
 
 use super::ReconcileFailed;
 use crate::{
-    api::{EtcdCluster, MemberStatus},
+    api::{EtcdCluster, MemberStatus, PeerConnections},
     backend::Backend,
     identity::{DRILL_ANNOTATION, Identity},
     observe::{
@@ -161,7 +161,7 @@ fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option
     let claims = observed.claims.iter().filter(|(_, claim)| !claim.terminating);
     let noted =
         claims.filter_map(|(ordinal, claim)| Some((ordinal, claim, claim.data_of.as_ref()?)));
-    for (ordinal, claim, DataOf { cluster, member, version, .. }) in noted {
+    for (ordinal, claim, DataOf { cluster, member, version, over_tls, .. }) in noted {
         // Copies of different clusters do not belong together.
         if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {
             observed.status.members.push(MemberStatus {
@@ -171,6 +171,11 @@ fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option
                 version: Some(version.clone()),
                 ..MemberStatus::default()
             });
+            // So far the status describes a new cluster, but these members keep the peer URLs that they had.
+            if let Some(tls) = &mut observed.status.tls {
+                tls.peers =
+                    if *over_tls { PeerConnections::Secure } else { PeerConnections::Plain };
+            }
         }
     }
     // They may have been guests of others. Who has a majority tells.

@@ -443,10 +443,13 @@ impl Observed {
         members.filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether any of them has a vote.
+    /// Whether any of them has a vote. Once none of them answers, those that the `remove-members` annotation names do not
+    /// count: without a quorum they can never be removed.
     #[must_use]
     pub fn others_vote(&self, identity: &Identity) -> bool {
-        self.recorded_others(identity).any(|it| !it.learner)
+        let any_answers = self.others.reports().next().is_some();
+        self.recorded_others(identity)
+            .any(|it| !it.learner && (any_answers || !self.others.is_dismissed(it)))
     }
 
     /// Why the member with this ordinal does not answer, in words for people.

@@ -159,7 +159,10 @@ fn available(
         return truth(AVAILABLE, false, "Deleting", message);
     }
     if stands_still(desired, observed) {
-        if observed.status.guest {
+        // Members that were stopped without a quorum have not left.
+        let have_left = observed.membership.is_confirmed()
+            || observed.recorded_others(&desired.identity).count() == observed.status.members.len();
+        if observed.status.guest && have_left {
             let others = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
             let others = others.collect::<Vec<_>>().join(", ");
             let message = format!(

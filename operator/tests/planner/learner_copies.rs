@@ -2,6 +2,7 @@
 
 use jiff::SignedDuration;
 use operator::{
+    execute::Outcome,
     observe::{Membership, Observed},
     plan::plan,
     report,
@@ -109,4 +110,28 @@ fn the_learner_comes_before_a_surviving_voter_only_if_it_is_ahead() {
     let recovery = message.find("recover-quorum").expect("the recovery");
     assert!(message.find(RESTORE_LEARNER).expect("the learner") < recovery, "{message}");
     assert!(!with_survivor_at(9).contains("learner"));
+}
+
+#[test]
+fn external_voters_that_were_given_up_block_neither_a_stop_nor_a_restore() {
+    let replicas = |annotation: &str| {
+        let (mut desired, observed) =
+            outage(&format!("guest\n other etcd0 voter down\n {annotation}\n {LEARNER}"));
+        desired.size = 0;
+        (plan(&desired, &observed, NOW).replicas, observed.others_vote(&desired.identity))
+    };
+    assert_eq!(replicas(""), (None, true));
+    assert_eq!(replicas("dismiss etcd0"), (Some(0), false));
+}
+
+#[test]
+fn a_stopped_learner_has_not_moved_out() {
+    let (mut desired, mut observed) =
+        outage(&format!("guest\n other etcd0 voter down\n dismiss etcd0\n {LEARNER}\n replicas 0"));
+    desired.size = 0;
+    observed.pods.clear();
+    let plan = plan(&desired, &observed, NOW);
+    let status = report::status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let available = status.conditions.iter().find(|it| it.type_ == "Available");
+    assert_eq!(available.expect("the condition").reason, "Stopped");
 }

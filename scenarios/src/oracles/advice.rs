@@ -33,6 +33,12 @@ pub(crate) fn in_conditions(resource: &Resource) -> impl Iterator<Item = Advice>
     })
 }
 
+/// Whether a condition recommends restoring this member's database file from the claim of this pod.
+pub(crate) fn names_database(resource: &Resource, pod: &str, member: u64) -> bool {
+    let source = format!("-{pod}}}}}, file: {member:016x}/member/snap/db}}");
+    resource.conditions.iter().any(|it| it.message.contains(&source))
+}
+
 fn annotation(command: &str) -> Option<Advice> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
     // The shell fills in the time, and the user the name of the newest backup.
@@ -128,6 +134,16 @@ mod tests {
         let mut quoting = saying("the annotation has \"`kubectl delete pod a`\"");
         quoting.annotations.insert("a".to_owned(), "`kubectl delete pod a`".to_owned());
         assert_eq!(in_conditions(&quoting).next(), None);
+    }
+
+    #[test]
+    fn a_database_is_named_by_its_claim_and_its_data_directory() {
+        let advice = saying(
+            "`{store: {volume: {claimName: data-a-demo-1}}, file: 000000000000001f/member/snap/db}`",
+        );
+        assert!(names_database(&advice, "demo-1", 0x1f));
+        assert!(!names_database(&advice, "demo-0", 0x1f));
+        assert!(!names_database(&advice, "demo-1", 0x2f));
     }
 
     #[test]

@@ -42,12 +42,19 @@ impl User {
         Ok(Settings::of(&objects, name, uid))
     }
 
-    /// Whether the pod is on a node, and its volume has a data directory that etcd can start on. Where volumes cannot be
+    /// Whether the pod is on a node, and its volume has a data directory with committed entries. Where volumes cannot be
     /// inspected, only a member that answers counts.
     pub(crate) fn has_data(&self, pod: &Pod) -> bool {
+        !self.members_with_data(pod).is_empty()
+    }
+
+    /// The IDs of the members whose data the pod has. A learner that has joined and received no entry has none.
+    pub(crate) fn members_with_data(&self, pod: &Pod) -> Vec<u64> {
         let victim = Victim { pod: pod.name.clone(), ..Victim::default() };
-        let mut disks = self.world.pods().into_iter().flat_map(|pods| pods.disks(&victim));
-        pod.member.is_some() || !pod.node.is_empty() && disks.any(|it| !it.contents().is_empty())
+        let pods = self.world.pods().filter(|_| !pod.node.is_empty());
+        let disks = pods.into_iter().flat_map(|pods| pods.disks(&victim));
+        let on_disk = disks.flat_map(|it| it.contents()).filter(|it| it.committed.index > 0);
+        pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
     }
 
     /// Every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.

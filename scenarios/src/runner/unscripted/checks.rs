@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     inputs::{TABLE, Yaml, document},
-    oracles::{objects::Settings, spec},
+    oracles::{advice, objects::Settings, spec},
     report::Verdict,
     scenario::{Expectation, Oracle},
     user::beside,
@@ -136,10 +136,35 @@ impl Run<'_> {
                 "the source of its data is rejected ({reason})"
             )));
         }
-        let mut lasting = look.pods.iter().filter(|pod| !pod.volume_going);
-        let has_copy = lasting.any(|pod| self.user.has_data(pod)) || self.has_backup();
-        (oracles.is_damaged && !has_copy && WITHOUT_QUORUM.contains(&reason))
-            .then(|| Progress::DeadEnd("no volume and no backup has its data".to_owned()))
+        if !oracles.is_damaged || self.has_backup() || !WITHOUT_QUORUM.contains(&reason) {
+            return None;
+        }
+        self.without_usable_copy(look, resource).map(Progress::DeadEnd)
+    }
+
+    /// Why the simulated user cannot recover from the members' volumes, if that is so.
+    ///
+    /// Simulated volumes have no database file to restore. So if only learners have data, the run ends once the advice names
+    /// a claim and a data directory that really hold such a copy.
+    fn without_usable_copy(&self, look: &Observation, resource: &Resource) -> Option<String> {
+        let lasting = look.pods.iter().filter(|pod| !pod.volume_going);
+        let copies: Vec<_> = lasting.filter(|pod| self.user.has_data(pod)).collect();
+        if copies.is_empty() {
+            return Some("no volume and no backup has its data".to_owned());
+        }
+        let recorded = || self.oracles.object["status"]["members"].as_array().into_iter().flatten();
+        let only_learners = copies.iter().all(|pod| match &pod.member {
+            Some(member) => member.learner,
+            None => recorded().any(|it| it["name"] == pod.name.as_str() && it["learner"] == true),
+        });
+        let named = copies.iter().find(|pod| {
+            let mut members = self.user.members_with_data(pod).into_iter();
+            only_learners && members.any(|id| advice::names_database(resource, &pod.name, id))
+        })?;
+        Some(format!(
+            "the conditions name the copy of the learner {}, which the simulator cannot restore",
+            named.name
+        ))
     }
 
     async fn converges(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
