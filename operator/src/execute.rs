@@ -18,6 +18,8 @@ mod follow;
 mod outcome;
 mod restart;
 mod restore;
+#[cfg(test)]
+mod stale_cache_tests;
 mod tasks;
 mod volumes;
 mod write;

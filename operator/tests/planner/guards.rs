@@ -108,6 +108,18 @@ fn a_pod_with_a_lost_ca_is_not_deleted_twice() {
 }
 
 #[test]
+fn a_member_with_the_new_ca_need_not_be_ready_before_the_next_restart() {
+    let mut cluster = two_and("demo-2 voter");
+    cluster.1.pods.get_mut(&2).expect("a pod").accepted = Some("lost".into());
+    cluster.1.pods.get_mut(&1).expect("a pod").ready = false;
+    let useless = ["lost".to_owned()].into();
+    cluster.1.certificates =
+        Some(CertificatesState { not_after: None, trouble: None, note: None, useless });
+    let restart = plan(&cluster.0, &cluster.1, NOW).action;
+    assert!(matches!(restart, Some(Action::RestartPod { ordinal: 2, .. })), "{restart:?}");
+}
+
+#[test]
 fn the_volume_of_a_removed_member_does_not_protect_the_pod_of_its_successor() {
     let mut cluster = two_and("demo-2 learner\n claim 2 gone");
     let record = cluster.1.status.members.last_mut().expect("a record");

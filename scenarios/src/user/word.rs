@@ -74,14 +74,16 @@ impl User {
     }
 }
 
-/// `KEY` and `VALUE` of a command `kubectl annotate ... KEY=VALUE` in back-quotes.
+/// `KEY` and `VALUE` of a command `kubectl annotate ... KEY=VALUE` in back-quotes. The approval of a quorum recovery comes
+/// before other commands, such as a restore that the advice lists first.
 fn read(status: &Value) -> Option<Word> {
     let conditions = status["conditions"].as_array()?.iter();
     conditions
         .filter_map(|condition| condition["message"].as_str())
         .flat_map(|message| message.split('`').skip(1).step_by(2))
         .filter(|command| command.starts_with("kubectl annotate "))
-        .find_map(|command| command.split(' ').next_back()?.split_once('='))
+        .filter_map(|command| command.split(' ').next_back()?.split_once('='))
+        .min_by_key(|(key, _)| *key != operator::identity::RECOVERY_ANNOTATION)
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
 }
 
@@ -91,7 +93,7 @@ mod tests {
 
     #[test]
     fn the_word_is_the_one_in_the_advice() {
-        let advice = "2 of 3 are lost; `x`; do: `kubectl annotate etcdcluster demo -n a --overwrite \
+        let advice = "2 of 3 are lost; `x`; `kubectl annotate a=b`; or: `kubectl annotate etcdcluster demo -n a --overwrite \
                       etcd.etcd.io/recover-quorum=1f/1`";
         let status = json!({"conditions": [{"message": "fine"}, {"message": advice}]});
         let expected = ("etcd.etcd.io/recover-quorum".to_owned(), "1f/1".to_owned());
