@@ -91,22 +91,27 @@ fn the_track_record_lists_exactly_the_known_failures() {
         .filter(|path| read(&path.to_string_lossy()).contains("\nknown to fail: "))
         .collect();
     let page = read("docs/track-record.md");
-    let links = page.split("](../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+    let (_, open) = page.split_once("\n## Open failures\n").expect("the section");
+    let links = open.split("](../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
     let listed: BTreeSet<PathBuf> =
         links.filter(|link| link.ends_with(".scenario")).map(PathBuf::from).collect();
     assert!(!known.is_empty());
     assert_eq!(listed, known);
 }
 
-/// `scenarios ci` runs all saved failures. These show that each oracle can fail.
+/// The unit tests of the oracles show each rule. These show that a whole run reports what an oracle finds.
 #[test]
-fn the_oracles_detect_known_bugs() {
-    for (seed, rule) in [
-        (2_000_011, "a valid spec is never rejected"),
-        (2_000_067, "a rejected request never takes effect later"),
-        (2_000_084, "a recovery or restore keeps the writes that it can reach"),
+fn the_oracles_detect_a_planted_and_a_known_bug() {
+    let upgrade = "unscripted\ncluster demo: size 1, version 3.6.16\nstep \"a\"\n\
+                   create the cluster with {maintenance: {windows: []}}\nwait 40s\n\
+                   patch the spec with {version: \"3.6.17\"}\nwait 20s\n";
+    for (report, rule) in [
+        (run(upgrade, &["--planted", "heeds-no-window"]), "an upgrade waits for the maintenance window"),
+        (
+            run(&read("report/found/fuzz-3000344.scenario"), &[]),
+            "acknowledged writes are lost only at the user's request",
+        ),
     ] {
-        let report = run(&read(&format!("report/found/fuzz-{seed}.scenario")), &[]);
         assert_eq!(report["verdict"], "safety", "{report}");
         assert!(report.to_string().contains(rule), "{report}");
     }

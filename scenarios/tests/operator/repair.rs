@@ -108,6 +108,7 @@ fn a_member_that_finds_its_data_corrupt_is_replaced_and_writes_go_on() {
         let stage = Stage::set(&simulation).await;
         stage.create_with(json!({"size": 3, "version": "3.6.17"})).await;
         stage.until_settled(3).await;
+        stage.put(0, "kept", "yes").await;
         let before = stage.ids().await;
         assert!(stage.sim.pods.damage_database("default", "demo-2"));
         alarm(&stage, Some(&before[2].1)).await;
