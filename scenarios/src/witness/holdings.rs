@@ -117,7 +117,7 @@ impl Objects {
     /// Those of these claims whose volumes are thrown away when they go.
     pub(super) fn lost_with<'a>(&self, claims: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
         let deleted = |claim: &&str| {
-            let volume = self.volumes.iter().find(|it| claim_of(it) == *claim);
+            let volume = self.volumes.iter().find(|it| self.label_of(it) == *claim);
             volume.is_some_and(|it| it["spec"]["persistentVolumeReclaimPolicy"] == "Delete")
         };
         claims.filter(deleted).map(str::to_owned).collect()
@@ -168,16 +168,16 @@ impl Objects {
         let others_with = |claim: &str, contents: &Contents| {
             let others = disks.iter().filter(|(volume, _)| claim_of(volume) != claim);
             let with = others.filter(|(_, disk)| disk.has(&contents.committed));
-            with.map(|(volume, _)| claim_of(volume).to_owned()).collect()
+            with.map(|(volume, _)| self.label_of(volume).to_owned()).collect()
         };
         let look = |(volume, disk): &(&Value, Disk)| {
-            let claim = claim_of(volume);
+            let claim = self.label_of(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
             let data = copies.map(|contents| Data {
                 member: contents.member,
                 committed: contents.committed.index,
-                also_on: others_with(claim, &contents),
+                also_on: others_with(claim_of(volume), &contents),
             });
             Volume {
                 claim: claim.to_owned(),
@@ -187,6 +187,14 @@ impl Objects {
             }
         };
         disks.iter().map(look).collect()
+    }
+
+    /// The name by which the invariants know a volume: that of its PVC, or its own name once another PVC has
+    /// taken that name. Deleting the new PVC does not affect a retained volume of the earlier one.
+    fn label_of<'a>(&self, volume: &'a Value) -> &'a str {
+        let (claim, uid) = (claim_of(volume), &volume["spec"]["claimRef"]["uid"]);
+        let is_another = |it: &Arc<Value>| name(it) == claim && it["metadata"]["uid"] != *uid;
+        if !uid.is_null() && self.claims.iter().any(is_another) { name(volume) } else { claim }
     }
 
     /// Whether a pod can have it: its claim is still the one that it was made for, and there is a
@@ -278,6 +286,26 @@ mod tests {
         for name in ["demo", "demo-x", "demo-beside-0", "mydemo-0"] {
             assert!(!belongs(name, "demo"), "{name}");
         }
+    }
+
+    #[test]
+    fn a_retained_volume_is_not_confused_with_a_later_claim_of_the_same_name() {
+        let volume = |uid: &str, policy: &str| {
+            let claim = json!({"name": "data-demo-4", "uid": uid});
+            let spec = json!({"claimRef": claim, "persistentVolumeReclaimPolicy": policy});
+            Arc::new(json!({"metadata": {"name": format!("pvc-{uid}")}, "spec": spec}))
+        };
+        let objects = Objects {
+            cluster: Arc::new(Value::Null),
+            wanted: None,
+            pods: Vec::new(),
+            claims: vec![Arc::new(json!({"metadata": {"name": "data-demo-4", "uid": "new"}}))],
+            volumes: vec![volume("old", "Retain"), volume("new", "Delete")],
+            nodes: Vec::new(),
+        };
+        let labels: Vec<&str> = objects.volumes.iter().map(|it| objects.label_of(it)).collect();
+        assert_eq!(labels, ["pvc-old", "data-demo-4"]);
+        assert!(objects.lost_with(["data-demo-4"].into_iter()).contains("data-demo-4"));
     }
 
     #[test]
