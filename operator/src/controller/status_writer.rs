@@ -7,7 +7,11 @@
 //!
 //! [`stopped_members`]: super::stopped_members
 
-use super::{ReconcileFailed, announce, progress::Reconcile, put_status::put_status};
+use super::{
+    ReconcileFailed, announce,
+    progress::Reconcile,
+    put_status::{as_known, put_status},
+};
 use crate::{api::EtcdClusterStatus, observe::live_pods, report};
 
 impl Reconcile<'_> {
@@ -36,6 +40,9 @@ impl Reconcile<'_> {
             }
             error => ReconcileFailed::Status(error),
         })?;
+        // An older CRD may have rejected some fields. Remembering those would make every later reconcile
+        // start from a status that the API server does not have.
+        let status = as_known(self.context, status);
         let changes = report::transitions(&self.progress.written, &status);
         announce::changes(self.context, self.cluster, self.desired, &changes).await;
         self.context.memory.wrote_status(self.cluster, status.clone());
