@@ -22,7 +22,7 @@ use crate::{
     backup,
     etcd::Member,
     execute::Outcome,
-    identity::RECOVERY_ANNOTATION,
+    identity::{Identity, RECOVERY_ANNOTATION},
     legacy,
     observe::{Kept, Membership, Observed, PodView},
     plan::{
@@ -168,7 +168,7 @@ pub fn in_doubt(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdC
         .members
         .iter()
         .map(|member| {
-            let seen = members::without_majority(desired, observed, member, now);
+            let seen = members::without_majority(&desired.identity, observed, member, now);
             MemberStatus {
                 healthy: member.healthy && answers(observed, &member.id),
                 message: seen.message.filter(|_| seen.last_seen.is_some()),
@@ -182,26 +182,26 @@ pub fn in_doubt(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdC
 /// Whether a status counts members whose pods do not run any more.
 #[must_use]
 pub fn lists_stopped_members(
-    desired: &Desired,
+    cluster: &impl AsRef<Identity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
     let mut members = status.members.iter();
-    members.any(|member| is_gone(desired, member, pods))
+    members.any(|member| is_gone(cluster.as_ref(), member, pods))
 }
 
 /// What was said last, without those members.
 #[must_use]
 pub fn mark_stopped_members(
-    desired: &Desired,
+    cluster: &impl AsRef<Identity>,
     previous: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
     now: Timestamp,
 ) -> EtcdClusterStatus {
     let observed = Observed { pods: pods.clone(), ..Observed::default() };
     let members = previous.members.iter().map(|member| {
-        if is_gone(desired, member, pods) {
-            members::without_majority(desired, &observed, member, now)
+        if is_gone(cluster.as_ref(), member, pods) {
+            members::without_majority(cluster.as_ref(), &observed, member, now)
         } else {
             member.clone()
         }
@@ -211,8 +211,8 @@ pub fn mark_stopped_members(
     EtcdClusterStatus { leader_id: previous.leader_id.clone().filter(leads), ..status }
 }
 
-fn is_gone(desired: &Desired, member: &MemberStatus, pods: &BTreeMap<u32, PodView>) -> bool {
-    let ordinal = desired.identity.ordinal_of_name(&member.name);
+fn is_gone(identity: &Identity, member: &MemberStatus, pods: &BTreeMap<u32, PodView>) -> bool {
+    let ordinal = identity.ordinal_of_name(&member.name);
     let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
     ordinal.is_some() && member.healthy && !pod.is_some_and(PodView::runs_on)
 }

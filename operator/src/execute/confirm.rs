@@ -56,7 +56,7 @@ impl Executor<'_> {
                     yes(self.keeps_its_volume(ordinal, observed).await, "the volume claim")
                 }
                 Question::LacksClaim(ordinal) => {
-                    yes(!self.finds_claim(ordinal).await?, "the volume claim")
+                    yes(self.lacks_claim(ordinal, observed).await?, "the volume claim")
                 }
                 Question::IsOpen(node) => self.confirm_open(node).await,
                 Question::MayBeMade(ordinal) => Ok(self.try_template(ordinal, observed).await?),
@@ -167,7 +167,9 @@ impl Executor<'_> {
         if !self.is_still::<Pod>(&name, uid, revision).await {
             return Err(NotNow::Stale("the pod"));
         }
-        if claim.is_none() && self.finds_claim(ordinal).await.unwrap_or(true) {
+        let is_pending = observed.claims.get(&ordinal).is_some_and(|it| !it.has_volume());
+        let rests_on_absence = claim.is_none() || (is_pending && damage == Damage::VolumeGoing);
+        if rests_on_absence && !self.lacks_claim(ordinal, observed).await.unwrap_or(false) {
             return Err(NotNow::Stale("the volume claim"));
         }
         if !self.is_still::<PersistentVolumeClaim>(&identity.claim(ordinal), claim, None).await {
@@ -245,26 +247,28 @@ impl Executor<'_> {
         live.ok().flatten().is_some_and(|live| is_kept(&live, &seen.uid))
     }
 
-    /// A claim that somebody has made anew, from a snapshot for instance, lacks our labels, and so the
-    /// caches do not hold it. It is given them.
-    async fn finds_claim(&self, ordinal: u32) -> Result<bool, WriteFailed> {
+    /// Answers [`Question::LacksClaim`]. A PVC that the user has recreated, for example from a snapshot, lacks the
+    /// operator's labels and is therefore not in the cache. This adds the labels.
+    async fn lacks_claim(&self, ordinal: u32, observed: &Observed) -> Result<bool, WriteFailed> {
         let (identity, claims) = (&self.desired.identity, self.objects::<PersistentVolumeClaim>());
         let name = identity.claim(ordinal);
         let found = claims.get_opt(&name).await;
         let found = found
             .map_err(|source| refused("read", "PersistentVolumeClaim", name.clone(), source))?;
         let Some(claim) = found.filter(|it| it.metadata.deletion_timestamp.is_none()) else {
-            return Ok(false);
+            return Ok(true);
         };
         let labels = identity.labels();
         if labels.iter().all(|(key, value)| claim.labels().get(key) == Some(value)) {
-            return Ok(true);
+            let was_observed =
+                observed.claims.get(&ordinal).is_some_and(|it| is_kept(&claim, &it.uid));
+            return Ok(was_observed && claim.spec.is_none_or(|spec| spec.volume_name.is_none()));
         }
         let patch = Patch::Merge(serde_json::json!({"metadata": {"labels": labels}}));
         let params = PatchParams::apply(FIELD_MANAGER);
         let labelled = claims.patch(&name, &params, &patch).await;
         labelled.map_err(|source| refused("label", "PersistentVolumeClaim", name, source))?;
-        Ok(true)
+        Ok(false)
     }
 }
 

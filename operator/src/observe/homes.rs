@@ -10,7 +10,14 @@ use k8s_openapi::api::core::v1::{
 };
 use kube::{Api, Client, ResourceExt, api::ListParams, core::PartialObjectMeta};
 
-use super::{Home, Observed, PodView};
+use super::{ClaimView, Home, Observed, PodView};
+
+impl ClaimView {
+    /// Whether a PersistentVolume was assigned to the PVC. Until then no pod can have mounted it.
+    pub(crate) fn has_volume(&self) -> bool {
+        self.bound || self.volume.is_some()
+    }
+}
 
 /// Looks up the homes of those volumes for which the scheduler finds no node. In a calm cluster there
 /// are none, and nothing is read.

@@ -317,10 +317,10 @@ fn unproven(observed: &Observed, plan: &Plan) -> Option<Finding> {
     let mut records = observed.status.members.iter();
     let record = records.find(|it| u64::from_str_radix(&it.id, 16) == Ok(id));
     let known = record.and_then(|it| it.volume.as_ref());
-    let has_volume = observed
-        .claims
-        .get(&ordinal)
-        .is_some_and(|claim| !claim.terminating && known.is_none_or(|known| claim.uid == *known));
+    let has_volume =
+        observed.claims.get(&ordinal).filter(|claim| claim.has_volume()).is_some_and(|claim| {
+            !claim.terminating && known.is_none_or(|known| claim.uid == *known)
+        });
     (!observed.corruption.is_of(id) && has_volume).then_some(Finding::Unproven(id))
 }
 

@@ -109,7 +109,7 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
     let claim = observed.claims.get(&ordinal);
     let record = observed.recorded(member.id);
     let known = record.and_then(|record| record.volume.as_ref());
-    known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known))
+    claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
 /// The action, or why it has to wait: it would end a pod whose volume goes with it. Pods that never used the data of a
@@ -163,15 +163,15 @@ pub(crate) fn going(desired: &Desired, observed: &Observed) -> Option<String> {
 }
 
 /// Whether the claim on which the member last answered is being deleted, or was taken away from under
-/// its pod; there may be another by now.
+/// its pod; there may be another by now. The PVC may be deleted before the status has recorded it: a member that
+/// serves cannot be using a PVC that is missing or has no volume.
 fn is_going(observed: &Observed, ordinal: u32, member: Option<&MemberStatus>) -> bool {
     let known = member.and_then(|member| member.volume.as_ref());
     let runs = observed.pods.get(&ordinal).is_some_and(PodView::runs_on);
     let serves = runs && observed.answer_of(ordinal).is_some();
     match (observed.claims.get(&ordinal), known) {
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
-        (Some(claim), None) => claim.terminating && serves,
-        (None, None) => false,
-        (_, Some(_)) => serves,
+        (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
+        _ => serves,
     }
 }

@@ -7,7 +7,10 @@
 use std::fmt;
 
 use super::{Action, Damage, Plan, Removal, Restart};
-use crate::{observe::Observed, validate::Desired};
+use crate::{
+    observe::{ClaimView, Observed},
+    validate::Desired,
+};
 
 /// A question. The step is taken only if the answer is yes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +25,7 @@ pub enum Question {
     OthersAnswer(u32),
     /// Does the data of this member outlive its pod?
     KeepsVolume(u32),
-    /// Has nobody made a new volume claim for this member?
+    /// Does this member still lack a usable PVC: it has none, or the one that was observed still has no volume?
     LacksClaim(u32),
     /// Does this node take new pods?
     IsOpen(String),
@@ -81,6 +84,7 @@ impl Action {
                 };
                 vec![cause, Some(Question::OthersAnswer(*ordinal))]
             }
+            Self::AddLearner { .. } => before_adding(observed),
             Self::RemoveOther { id, .. } => vec![Some(Question::IsDismissed(*id))],
             Self::Defragment { ordinal, .. } => vec![Some(Question::OthersAnswer(*ordinal))],
             Self::RestartPod { ordinal, why, .. } => before_restart(*ordinal, *why, observed),
@@ -88,6 +92,16 @@ impl Action {
         };
         all.into_iter().flatten().collect()
     }
+}
+
+/// A member that serves without a usable PVC gets a replacement, but the PVC cache may only be lagging.
+fn before_adding(observed: &Observed) -> Vec<Option<Question>> {
+    let serving = observed.pods.keys().filter(|ordinal| observed.answer_of(**ordinal).is_some());
+    let question = |ordinal: &u32| {
+        let is_usable = observed.claims.get(ordinal).is_some_and(ClaimView::has_volume);
+        (!is_usable).then_some(Question::LacksClaim(*ordinal))
+    };
+    serving.map(question).collect()
 }
 
 /// A pod that does not run has nothing to lose, and a recovery goes on wherever it can. A second cluster costs the writes

@@ -12,7 +12,7 @@ use super::{Action, Cluster, Removal, Restart, Step, Waiting, damage, moves};
 use crate::{
     etcd::MemberReport,
     last_words::LastWords,
-    observe::{Corruption, Observed, PodView},
+    observe::{ClaimView, Corruption, Observed, PodView},
     validate::Desired,
 };
 
@@ -97,10 +97,20 @@ pub(super) fn refresh_blindly(
     restart(observed, *ordinal, Restart::VolumeGone)
 }
 
-/// The StatefulSet controller does not look for the volumes of pods that exist.
+/// Whether a pod waits for a volume that it will never get. The StatefulSet controller does not look for the
+/// volumes of pods that exist. A member that answers is running, even if its kubelet has not reported that yet.
 fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
-    let pod = observed.pods.get(&ordinal);
-    !observed.claims.contains_key(&ordinal) && pod.is_some_and(|pod| is_waiting(pod, now))
+    let pod = observed.pods.get(&ordinal).filter(|pod| is_waiting(pod, now));
+    let claim = observed.claims.get(&ordinal);
+    observed.answer_of(ordinal).is_none()
+        && pod.is_some_and(|pod| claim.is_none_or(|claim| missed_scheduling(claim, pod)))
+}
+
+/// Whether the PVC was recreated after its pod was scheduled. With `WaitForFirstConsumer`, only the scheduler
+/// triggers provisioning, and it never looks at a scheduled pod again.
+fn missed_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
+    let is_pending = !claim.has_volume() && !claim.terminating;
+    is_pending && claim.created >= pod.created && pod.node.is_some() && !pod.has_run()
 }
 
 /// Does not run, and is old enough for all that it needs to be there.

@@ -37,7 +37,8 @@ pub(super) fn conditions(
 ) -> Vec<Condition> {
     let available = available(desired, observed, plan, gate, now);
     let is_running = phase == Phase::Running && available.status == "True";
-    let ready = match refusal(desired, observed, plan, outcome, now).filter(|_| is_running) {
+    let refusal = refusal(desired, observed, plan, outcome, now);
+    let ready = match refusal.or_else(|| deleted_claim(desired, observed)).filter(|_| is_running) {
         Some((reason, message)) => truth(READY, false, reason, message),
         None if is_running && plan::are_growing(desired, observed) => {
             let message = "volumes are being resized".to_owned();
@@ -97,6 +98,12 @@ fn refusal(
         let (what, why) = observed.refused_write.clone()?;
         Some(told(&Waiting::KubernetesRefuses { what, why }))
     })
+}
+
+/// Why a running cluster is not ready while a member whose PVC was deleted waits for its replacement.
+fn deleted_claim(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
+    let waiting = Waiting::VolumeGoing { member: plan::going(desired, observed)? };
+    Some((waiting.reason(), waiting.to_string()))
 }
 
 fn certificates(state: &CertificatesState, now: Timestamp) -> Condition {

@@ -14,6 +14,7 @@ use super::whole_seconds;
 use crate::{
     api::{MemberRole, MemberStatus},
     etcd::Member,
+    identity::Identity,
     observe::{ClaimView, Membership, Observed},
     plan::Gate,
     validate::Desired,
@@ -32,7 +33,7 @@ pub(super) fn statuses(
             .iter()
             .map(|member| match observed.membership {
                 Membership::Withheld => without_login(desired, observed, member, now),
-                _ => without_majority(desired, observed, member, now),
+                _ => without_majority(&desired.identity, observed, member, now),
             })
             .collect();
     };
@@ -70,11 +71,10 @@ fn member_status(
         .or_else(|| before.and_then(|before| before.db_size));
     // A learner whose database grows is slow, and not stuck.
     let gets_on = before.is_some_and(|before| db_size > before.db_size);
-    let claim = ordinal.and_then(|ordinal| observed.claims.get(&ordinal));
-    // A claim that was made since the container runs is not the one that it uses.
-    let started = ordinal.and_then(|ordinal| observed.pods.get(&ordinal)?.started);
-    let is_in_use = |claim: &&ClaimView| started.is_none_or(|it| claim.created <= Some(it));
-    let answered_on = claim.filter(|_| report.is_some()).filter(is_in_use);
+    let recorded = before.and_then(|before| before.volume.clone());
+    let answered_on = ordinal
+        .filter(|_| report.is_some())
+        .and_then(|ordinal| claim_in_use(observed, ordinal, recorded.is_some()));
     MemberStatus {
         name: match ordinal {
             Some(ordinal) => desired.identity.member(ordinal),
@@ -90,9 +90,7 @@ fn member_status(
             let known = known.filter(|_| !gets_on);
             known.unwrap_or_else(|| Time(whole_seconds(now)))
         }),
-        volume: answered_on
-            .map(|claim| claim.uid.clone())
-            .or_else(|| before.and_then(|before| before.volume.clone())),
+        volume: answered_on.map(|claim| claim.uid.clone()).or(recorded),
         // Kept while it does not answer: an upgrade is judged by what everybody has run.
         version: report
             .map(|report| report.version.clone())
@@ -105,6 +103,17 @@ fn member_status(
         endpoints: if ordinal.is_none() { member.client_urls.clone() } else { Vec::new() },
         began_again: observed.second_cluster == Some(member.id),
     }
+}
+
+/// The PVC that a running member has mounted. A PVC that was created after the container started does not replace
+/// the recorded one. The start time comes from the node's clock, which may be behind the API server's, so it
+/// never prevents the first record.
+fn claim_in_use(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
+    let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
+    let pod = observed.pods.get(&ordinal);
+    let started = pod.and_then(|pod| pod.started.and(pod.started.max(pod.created)));
+    let is_newer = started.is_some_and(|started| claim.created > Some(started));
+    (!(is_recorded && is_newer)).then_some(claim)
 }
 
 /// Written when a member falls silent and kept until it answers again: a healthy cluster causes no
@@ -122,12 +131,12 @@ fn last_seen(before: Option<&MemberStatus>, answers: bool, now: Timestamp) -> Op
 /// A member while the membership is unknown: who it was, and whether it answers now. Nobody is
 /// healthy without a majority.
 pub(super) fn without_majority(
-    desired: &Desired,
+    identity: &Identity,
     observed: &Observed,
     member: &MemberStatus,
     now: Timestamp,
 ) -> MemberStatus {
-    let ordinal = desired.identity.ordinal_of_name(&member.name);
+    let ordinal = identity.ordinal_of_name(&member.name);
     if ordinal.is_none() && observed.others.answers.is_empty() {
         // Nobody has asked.
         return member.clone();

@@ -14,31 +14,45 @@ use super::{
 };
 use crate::{
     api::{EtcdClusterStatus, MemberRole, MemberStatus, Phase, QUORUM_LOST},
+    identity::Identity,
     observe::PodView,
     plan::{Waiting, quorum},
     validate::Desired,
 };
 
+// Stopped members are reported from the cluster's identity alone, because an invalid spec has no `Desired`.
+impl AsRef<Identity> for Desired {
+    fn as_ref(&self) -> &Identity {
+        &self.identity
+    }
+}
+
+impl AsRef<Self> for Identity {
+    fn as_ref(&self) -> &Self {
+        self
+    }
+}
+
 /// Whether a status says that clients are served, though too few voters run for a majority.
 #[must_use]
 pub fn lacks_majority(
-    desired: &Desired,
+    cluster: &impl AsRef<Identity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
-    let (running, voters) = voters(desired, status, pods);
+    let (running, voters) = voters(cluster.as_ref(), status, pods);
     is_available(status) && running < quorum(voters)
 }
 
 /// What was said last, with the outage. The round that sees it too has more to say.
 #[must_use]
 pub fn without_majority(
-    desired: &Desired,
+    cluster: &impl AsRef<Identity>,
     previous: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
     now: Timestamp,
 ) -> EtcdClusterStatus {
-    let (running, voters) = voters(desired, previous, pods);
+    let (running, voters) = voters(cluster.as_ref(), previous, pods);
     let waiting = Waiting::MembershipUnknown {
         why: format!("{running} of {voters} voters run, and {} are needed", quorum(voters)),
         trouble: None,
@@ -55,7 +69,7 @@ pub fn without_majority(
         others.filter(|it| ![AVAILABLE, PROGRESSING, DEGRADED, READY].contains(&&*it.type_));
     news.extend(others.cloned());
     let generation = previous.observed_generation;
-    let marked = mark_stopped_members(desired, previous, pods, now);
+    let marked = mark_stopped_members(cluster, previous, pods, now);
     let members = marked.members.iter().cloned().map(of_no_majority);
     EtcdClusterStatus {
         phase: Phase::Failed,
@@ -66,13 +80,13 @@ pub fn without_majority(
 
 /// Voters that run, and all. A pod that was made anew counts once it has served: its volume may be another one.
 fn voters(
-    desired: &Desired,
+    identity: &Identity,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> (usize, usize) {
     let voters = status.members.iter().filter(|member| !member.learner);
     let runs = |member: &&MemberStatus| {
-        let ordinal = desired.identity.ordinal_of_name(&member.name);
+        let ordinal = identity.ordinal_of_name(&member.name);
         if ordinal.is_none() {
             // No pod tells of one that somebody else runs.
             return member.healthy;

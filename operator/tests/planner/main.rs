@@ -2,6 +2,7 @@
 
 mod backups;
 mod copies;
+mod deleted_claims;
 mod downgrade;
 mod explain;
 mod fence;
