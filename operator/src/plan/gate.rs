@@ -133,6 +133,13 @@ impl Gate {
         Err(Refusal { healthy: sound, voters: self.voters(), needed: others })
     }
 
+    /// Whether an unhealthy voter may be restarted to repair it. A voter that sees a leader still counts towards
+    /// quorum, even if it is not ready, so it is restarted only while all other voters see a leader too.
+    #[must_use]
+    pub fn can_restart_unhealthy(&self, id: u64) -> bool {
+        !self.counted_on.contains(&id) || self.counted_on.len() == self.voters()
+    }
+
     /// May this voter be stopped, and stay so?
     ///
     /// # Errors
