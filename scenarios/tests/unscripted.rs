@@ -106,7 +106,10 @@ fn the_oracles_detect_a_planted_and_a_known_bug() {
                    create the cluster with {maintenance: {windows: []}}\nwait 40s\n\
                    patch the spec with {version: \"3.6.17\"}\nwait 20s\n";
     for (report, rule) in [
-        (run(upgrade, &["--planted", "heeds-no-window"]), "an upgrade waits for the maintenance window"),
+        (
+            run(upgrade, &["--planted", "heeds-no-window"]),
+            "an upgrade waits for the maintenance window",
+        ),
         (
             run(&read("report/found/fuzz-3000344.scenario"), &[]),
             "acknowledged writes are lost only at the user's request",

@@ -41,10 +41,10 @@ pub(super) async fn done(
 pub(super) async fn changes(
     context: &Context,
     cluster: &EtcdCluster,
-    desired: &Desired,
+    identity: &impl AsRef<Identity>,
     changes: &[Transition],
 ) {
-    let identity = &desired.identity;
+    let identity = identity.as_ref();
     for change in changes {
         let (namespace, cluster_name) = (&identity.namespace, &identity.name);
         let (reason, member) = (change.reason.as_str(), change.member.as_deref());

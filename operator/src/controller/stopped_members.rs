@@ -21,9 +21,10 @@ use super::{
 use crate::{
     api::EtcdCluster,
     deadline::ANSWER_WITHIN,
+    identity::Identity,
     observe::{PodView, live_pods},
     report,
-    validate::{Desired, validate},
+    validate::identity,
 };
 
 /// A reconcile that gets on tells it by itself in less.
@@ -74,13 +75,14 @@ async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<E
         let Some(seen) = context.clusters.get(&cluster) else {
             return cluster;
         };
-        let Ok(desired) = validate(&seen, &context.options.domain) else {
+        // Members stop whether or not the spec is valid.
+        let Ok(identity) = identity(&seen, &context.options.domain) else {
             return cluster;
         };
         let status = seen.status.clone().unwrap_or_default();
-        let pods = context.stores.pods_of(&desired.identity);
-        let is_out =
-            report::lacks_majority(&desired, &status, &pods) && is_wanted(context, &desired);
+        let pods = context.stores.pods_of(&identity);
+        let is_out = report::lacks_majority(&identity, &status, &pods)
+            && is_wanted(context, &seen, &identity);
         outage = is_out.then(|| outage.unwrap_or_else(Instant::now));
         let lasts = outage.map(|since| since.elapsed());
         let is_lost = lasts.is_some_and(|lasts| lasts >= BACK_WITHIN);
@@ -88,8 +90,8 @@ async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<E
             // Whoever asked the members has said since that a majority answers: one that is to end may not have ended.
             return cluster;
         }
-        if is_lost || report::lists_stopped_members(&desired, &status, &pods) {
-            if write(context, &seen, &desired, pods.clone(), is_lost, patience).await {
+        if is_lost || report::lists_stopped_members(&identity, &status, &pods) {
+            if write(context, &seen, &identity, pods.clone(), is_lost, patience).await {
                 told = is_lost.then_some(pods);
                 (pause, patience) = (AT_ONCE, PATIENCE);
             } else {
@@ -106,29 +108,28 @@ async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<E
 }
 
 /// Whether members are to run at all: they are stopped for size 0, and for a backup that takes the place of their data.
-fn is_wanted(context: &Context, desired: &Desired) -> bool {
-    let set = context.stores.live(&desired.identity).stateful_set;
+fn is_wanted(context: &Context, cluster: &EtcdCluster, identity: &Identity) -> bool {
+    let set = context.stores.live(identity).stateful_set;
     let replicas = set.and_then(|set| set.spec?.replicas);
-    desired.size > 0 && !desired.deleting && replicas != Some(0)
+    cluster.spec.size != 0 && cluster.metadata.deletion_timestamp.is_none() && replicas != Some(0)
 }
 
 /// Whether it was told. The caches may be behind, so the API server is asked for the pods, but not for long.
 async fn write(
     context: &Context,
     seen: &EtcdCluster,
-    desired: &Desired,
+    identity: &Identity,
     cached: BTreeMap<u32, PodView>,
     is_lost: bool,
     patience: Duration,
 ) -> bool {
-    let identity = &desired.identity;
     let live = timeout(patience, live_pods(&context.backend.kube, identity)).await;
     let pods = live.ok().and_then(Result::ok).unwrap_or(cached);
     let (before, now) = (seen.status.clone().unwrap_or_default(), context.backend.clock.now());
-    let status = if is_lost && report::lacks_majority(desired, &before, &pods) {
-        report::without_majority(desired, &before, &pods, now)
-    } else if report::lists_stopped_members(desired, &before, &pods) {
-        report::mark_stopped_members(desired, &before, &pods, now)
+    let status = if is_lost && report::lacks_majority(identity, &before, &pods) {
+        report::without_majority(identity, &before, &pods, now)
+    } else if report::lists_stopped_members(identity, &before, &pods) {
+        report::mark_stopped_members(identity, &before, &pods, now)
     } else {
         return false;
     };
@@ -140,7 +141,7 @@ async fn write(
     context.memory.told_meanwhile(seen, status.clone());
     let changes = report::transitions(&before, &status);
     // An event that hangs keeps nobody from telling the next change.
-    let announced = announce::changes(context, seen, desired, &changes);
+    let announced = announce::changes(context, seen, identity, &changes);
     let _ = timeout(ANNOUNCED_WITHIN, announced).await;
     true
 }

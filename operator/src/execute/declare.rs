@@ -64,6 +64,12 @@ fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
     spec.volume_claim_templates.as_ref()?.first()
 }
 
+/// Whether a PVC records that its member has TLS peer URLs.
+fn has_tls(claim: &PersistentVolumeClaim) -> bool {
+    let data = claim.annotations().get(DATA_OF).and_then(|it| it.parse::<DataOf>().ok());
+    data.is_some_and(|it| it.over_tls)
+}
+
 fn fixed_size(live: &LiveObjects) -> Option<&Quantity> {
     observe::requested(claim_template(live)?)
 }
@@ -363,7 +369,7 @@ impl Executor<'_> {
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
         // What was written last, and not what this look goes by: that may change with what members say.
-        let over_tls = status.tls.as_ref().is_some_and(|tls| tls.peers == PeerConnections::Secure);
+        let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
         let data_of = |claim: &PersistentVolumeClaim| {
             let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
             let data = DataOf {
@@ -371,7 +377,8 @@ impl Executor<'_> {
                 member: member.id.clone(),
                 claim: claim.metadata.uid.clone()?,
                 version: member.version.clone()?,
-                over_tls,
+                // An older CRD prunes `status.tls`.
+                over_tls: over_tls.unwrap_or_else(|| self.desired.tls.is_some() && has_tls(claim)),
             };
             Some(data.to_string())
         };

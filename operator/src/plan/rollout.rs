@@ -37,7 +37,9 @@ pub(super) fn restart_broken(cluster: &Cluster<'_>, now: Timestamp) -> Step {
         let is_sick = sick.contains(&member.id) && !runs_unseen(observed, ordinal, pod);
         let others_are_well = sick.iter().all(|id| *id == member.id);
         let idle = !pod.ready && others_are_well && !comes_back(observed, member, pod, now);
-        is_sick && (!pod.running || idle || broken(observed, ordinal, now))
+        is_sick
+            && cluster.gate.can_restart_unhealthy(member.id)
+            && (!pod.running || idle || broken(observed, ordinal, now))
     };
     let found = cluster.members.iter().find(|(ordinal, member)| {
         let pod = observed.pods.get(*ordinal);

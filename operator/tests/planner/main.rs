@@ -27,6 +27,7 @@ mod rollout;
 mod sketch;
 mod space;
 mod surroundings;
+mod unready_voter;
 mod upkeep;
 mod world;
 

@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     api::{
@@ -29,9 +29,25 @@ pub struct Firewall {
     pods: BTreeMap<Key, Arc<Value>>,
     namespaces: BTreeMap<Key, Arc<Value>>,
     policies: BTreeMap<Key, Arc<Value>>,
+    /// Node names by address.
+    nodes: BTreeMap<IpAddr, String>,
+    /// Pods that the simulated API server does not list, by address.
+    workloads: BTreeMap<IpAddr, Arc<Value>>,
 }
 
 impl Firewall {
+    /// Registers a node's address. Policies never block connections from a pod's own node, such as the kubelet's
+    /// probes (Kubernetes documentation, "Network Policies").
+    pub fn add_node(&mut self, ip: IpAddr, name: &str) {
+        self.nodes.insert(ip, name.to_owned());
+    }
+
+    /// Makes policies treat connections from a host as those of a pod with this namespace and these labels.
+    pub fn add_workload(&mut self, ip: IpAddr, namespace: &str, labels: &Value) {
+        let pod = json!({"metadata": {"namespace": namespace, "labels": labels}});
+        self.workloads.insert(ip, Arc::new(pod));
+    }
+
     /// Takes note of a change.
     pub fn observe(&mut self, change: &Changed) {
         let known = if change.is_of(&PODS) {
@@ -60,6 +76,9 @@ impl Firewall {
         let Some(pod) = self.pod_at(to.ip()) else {
             return true;
         };
+        if self.nodes.get(&from).is_some_and(|node| node == pod.text("/spec/nodeName")) {
+            return true;
+        }
         let labels = &pod["metadata"]["labels"];
         let mut selecting = self.policies.values().filter(|policy| {
             let spec = &policy["spec"];
@@ -95,7 +114,7 @@ impl Firewall {
             return lies_in(from, peer.text("/ipBlock/cidr"))
                 && !except.any(|it| lies_in(from, it));
         }
-        let Some(pod) = self.pod_at(from) else {
+        let Some(pod) = self.pod_at(from).or_else(|| self.workloads.get(&from)) else {
             return false;
         };
         let is_near = match &peer["namespaceSelector"] {
@@ -143,7 +162,6 @@ fn lies_in(ip: IpAddr, block: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use serde_json::json;
 
     use super::*;
     use crate::api::ApiServer;
@@ -160,7 +178,7 @@ mod tests {
         {
             let pod = json!({
                 "metadata": {"name": name, "namespace": "default", "labels": {"app": app}},
-                "spec": {"containers": [{"name": "c", "image": "i"}]},
+                "spec": {"nodeName": format!("node-{name}"), "containers": [{"name": "c", "image": "i"}]},
             });
             let pod = api.create(now, "test", &PODS, pod).expect("a valid pod");
             let mut pod = (*pod).clone();
@@ -183,6 +201,20 @@ mod tests {
             firewall.observe(&change);
         }
         firewall
+    }
+
+    #[test]
+    fn a_pod_is_open_to_its_own_node_and_to_workloads_that_a_rule_selects() {
+        let mut firewall =
+            firewall(&json!([{"from": [{"podSelector": {"matchLabels": {"app": "op"}}}]}]));
+        let ip = |last| IpAddr::from([10, 1, 0, last]);
+        firewall.add_node(ip(1), "node-a");
+        firewall.add_node(ip(2), "node-b");
+        firewall.add_workload(ip(3), "default", &json!({"app": "op"}));
+        firewall.add_workload(ip(4), "default", &json!({"app": "x"}));
+        let member = SocketAddr::new(MEMBER.parse().expect("an IP"), 2381);
+        let admitted = [1, 2, 3, 4].map(|last| firewall.admits(ip(last), member));
+        assert_eq!(admitted, [true, false, true, false]);
     }
 
     #[test]

@@ -35,6 +35,7 @@ use crate::{
     etcd::{Disk, Glance},
     kubernetes::{
         api::MESH_IMAGE,
+        firewall::Firewall,
         runtime::{
             Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Signal,
             StartFailed,
@@ -70,6 +71,7 @@ struct Inner {
     last: u64,
     /// Hosts that probes come from, by node.
     nodes: BTreeMap<String, HostId>,
+    firewall: Arc<Mutex<Firewall>>,
     volumes: Volumes,
     observations: Vec<Observation>,
 }
@@ -110,10 +112,18 @@ impl SimRuntime {
             containers: BTreeMap::new(),
             last: 0,
             nodes: BTreeMap::new(),
+            firewall: Arc::default(),
             volumes: Volumes::default(),
             observations: Vec::new(),
         };
         Self { net, clock, wake, inner: Arc::new(Mutex::new(inner)) }
+    }
+
+    /// Registers the nodes with this firewall, so that NetworkPolicies do not block probes.
+    #[must_use]
+    pub fn with_firewall(self, firewall: Arc<Mutex<Firewall>>) -> Self {
+        self.inner.lock().firewall = firewall;
+        self
     }
 
     /// Lets containers of an image run, in all of its versions.
@@ -295,6 +305,7 @@ impl ContainerRuntime for SimRuntime {
         let mut inner = self.inner.lock();
         if !inner.nodes.contains_key(&sandbox.node) {
             let node = self.net.add_host(&sandbox.node).map_err(error)?;
+            inner.firewall.lock().add_node(self.net.ip(node), &sandbox.node);
             inner.nodes.insert(sandbox.node.clone(), node);
         }
         let host = self.net.add_host(&sandbox.name).map_err(error)?;

@@ -57,6 +57,7 @@ use crate::{
         api::ApiServer,
         control_plane::{self, ControlPlane, Places, Workers},
         controllers::timings::Timings,
+        firewall::Firewall,
         runtime::ContainerRuntime,
     },
     net::{HostId, Net, Resolve},
@@ -116,6 +117,8 @@ pub struct RuntimeContext {
     pub names: Names,
     /// To be told whenever the runtime has something to observe.
     pub wake: Arc<Notify>,
+    /// Enforces NetworkPolicies. It needs the addresses that probes come from.
+    pub firewall: Arc<Mutex<Firewall>>,
 }
 
 /// A running world; a clone is another handle on the same one. It ends with its last handle.
@@ -172,6 +175,7 @@ impl World {
             resolver: Arc::new(names.clone()),
             names: names.clone(),
             wake: Arc::clone(&wake),
+            firewall: plane.firewall(),
         };
         let runtime: control_plane::Shared = Arc::new(Mutex::new(runtime(context)));
         let plane = Arc::new(Mutex::new(plane));

@@ -71,7 +71,7 @@ impl World {
         options: Options,
         wire: Option<Arc<dyn Wire>>,
     ) -> std::io::Result<Operator> {
-        let host = self.net().add_host("operator")?;
+        let host = self.add_operator_host("operator")?;
         let (stop, _) = watch::channel(false);
         let operator = Operator {
             world: self.clone(),
@@ -84,6 +84,15 @@ impl World {
         };
         operator.boot(options);
         Ok(operator)
+    }
+
+    /// Adds a host that NetworkPolicies treat as a pod of the operator's Deployment.
+    fn add_operator_host(&self, name: &str) -> std::io::Result<HostId> {
+        let host = self.net().add_host(name)?;
+        let labels = serde_json::json!({"app.kubernetes.io/name": "etcd-operator"});
+        let firewall = self.inner.plane.lock().firewall();
+        firewall.lock().add_workload(self.net().ip(host), "default", &labels);
+        Ok(host)
     }
 }
 
@@ -112,7 +121,7 @@ impl Operator {
     /// When there is no address left.
     pub fn start_replica(&self, options: Options) -> std::io::Result<Self> {
         let replica = Self {
-            host: self.world.net().add_host("operator-replica")?,
+            host: self.world.add_operator_host("operator-replica")?,
             stop: Arc::new(watch::channel(false).0),
             ended: Arc::default(),
             killed: Arc::default(),

@@ -85,7 +85,8 @@ impl SimWorld {
                 between: Arc::clone(&between),
             };
             let runtime =
-                SimRuntime::new(Arc::clone(&platform.net), platform.clock, images, context.wake);
+                SimRuntime::new(Arc::clone(&platform.net), platform.clock, images, context.wake)
+                    .with_firewall(context.firewall);
             pods.insert(runtime).clone()
         };
         let world = World::start(options, platform.clone(), runtime).await?;
