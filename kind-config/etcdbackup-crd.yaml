@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "25"
+    etcd.etcd.io/crd-revision: "26"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -46,7 +46,7 @@ spec:
                 description: The EtcdCluster to back up, in the same namespace.
                 properties:
                   name:
-                    description: Name of the EtcdCluster.
+                    description: Name of the EtcdCluster. A string.
                     type: string
                 required:
                 - name
@@ -60,11 +60,11 @@ spec:
                     nullable: true
                     properties:
                       account:
-                        description: Name of the storage account, beside a serviceAccountName.
+                        description: Name of the storage account, beside a serviceAccountName. A string.
                         nullable: true
                         type: string
                       container:
-                        description: Name of the container.
+                        description: Name of the container. A string.
                         type: string
                       credentialsSecretRef:
                         description: |-
@@ -72,23 +72,23 @@ spec:
                           of your own.
                         properties:
                           name:
-                            description: Name of the Secret.
+                            description: Name of the Secret. A string.
                             type: string
                         required:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the account, where it is not that of Azure's public cloud.
+                        description: URL of the account, where it is not that of Azure's public cloud. A string.
                         nullable: true
                         type: string
                       prefix:
-                        description: Folder in the container.
+                        description: Folder in the container. A string.
                         nullable: true
                         type: string
                       serviceAccountName:
                         description: |-
                           ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                         nullable: true
                         type: string
                     required:
@@ -99,7 +99,7 @@ spec:
                     nullable: true
                     properties:
                       bucket:
-                        description: Name of the bucket.
+                        description: Name of the bucket. A string.
                         type: string
                       credentialsSecretRef:
                         description: |-
@@ -107,25 +107,25 @@ spec:
                           authorities of your own.
                         properties:
                           name:
-                            description: Name of the Secret.
+                            description: Name of the Secret. A string.
                             type: string
                         required:
                         - name
                         type: object
                       prefix:
-                        description: Folder in the bucket.
+                        description: Folder in the bucket. A string.
                         nullable: true
                         type: string
                       serviceAccountName:
                         description: |-
                           ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                         nullable: true
                         type: string
                       workloadIdentityProvider:
                         description: |-
                           How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
-                          projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER.
+                          projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER. A string.
                         nullable: true
                         type: string
                     required:
@@ -136,7 +136,7 @@ spec:
                     nullable: true
                     properties:
                       bucket:
-                        description: Name of the bucket.
+                        description: Name of the bucket. A string.
                         type: string
                       checksums:
                         description: |-
@@ -150,13 +150,15 @@ spec:
                           one. The key ca.crt may name authorities of your own.
                         properties:
                           name:
-                            description: Name of the Secret.
+                            description: Name of the Secret. A string.
                             type: string
                         required:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the store, for example https://s3.example.org. Defaults to Amazon's.
+                        description: >-
+                          URL of the store, for example https://s3.example.org. Defaults to Amazon's. A
+                          string.
                         nullable: true
                         type: string
                       forcePathStyle:
@@ -166,17 +168,17 @@ spec:
                         nullable: true
                         type: boolean
                       kmsKeyId:
-                        description: ID or ARN of the KMS key to encrypt with. Implies aws:kms.
+                        description: ID or ARN of the KMS key to encrypt with. Implies aws:kms. A string.
                         nullable: true
                         type: string
                       prefix:
-                        description: Folder in the bucket.
+                        description: Folder in the bucket. A string.
                         nullable: true
                         type: string
                       region:
                         description: >-
                           Region of the bucket. Defaults to us-east-1. Many other stores want theirs as
-                          well.
+                          well. A string.
                         nullable: true
                         type: string
                       serverSideEncryption:
@@ -190,7 +192,7 @@ spec:
                       serviceAccountName:
                         description: |-
                           ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-                          association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                          association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                         nullable: true
                         type: string
                     required:
@@ -201,10 +203,10 @@ spec:
                     nullable: true
                     properties:
                       claimName:
-                        description: Name of the PersistentVolumeClaim.
+                        description: Name of the PersistentVolumeClaim. A string.
                         type: string
                       subPath:
-                        description: Folder on the volume.
+                        description: Folder on the volume. A string.
                         nullable: true
                         type: string
                     required:

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "25"
+    etcd.etcd.io/crd-revision: "26"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -64,17 +64,17 @@ spec:
                     nullable: true
                     properties:
                       interval:
-                        description: Time until a write is stored, from `1s` to `5m`.
+                        description: Time until a write is stored, from `1s` to `5m`. A string.
                         x-kubernetes-preserve-unknown-fields: true
                       keep:
-                        description: For how long every moment can be gone back to, as in `36h` or `7d`.
+                        description: For how long every moment can be gone back to, as in `36h` or `7d`. A string.
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   drill:
                     description: |-
                       When the latest backup is proven, in UTC and written as the schedule is: it is restored into a cluster of
-                      one member of its own, compared with what was backed up, and that cluster is deleted. Left out, never.
+                      one member of its own, compared with what was backed up, and that cluster is deleted. Left out, never. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   encryption:
@@ -86,7 +86,7 @@ spec:
                       recipients:
                         description: >-
                           Public keys as `age-keygen` prints them (`age1…`), at most 16. The secret half
-                          of any one of them reads what is stored.
+                          of any one of them reads what is stored. A list.
                         items:
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
@@ -99,7 +99,7 @@ spec:
                     nullable: true
                     properties:
                       name:
-                        description: Name of the Secret.
+                        description: Name of the Secret. A string.
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   keep:
@@ -121,13 +121,13 @@ spec:
                   maxAge:
                     description: |-
                       Age of the latest backup at which the condition BackedUp becomes False, as in `13h` or `90m`. By
-                      default that is an hour after the second scheduled backup in a row that is missing.
+                      default that is an hour after the second scheduled backup in a row that is missing. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   schedule:
                     description: |-
                       When backups are made, in UTC: minute, hour, day of the month, month and day of the week, as in
-                      `0 */6 * * *`. Left out, only EtcdBackup objects make backups.
+                      `0 */6 * * *`. Left out, only EtcdBackup objects make backups. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   store:
@@ -138,11 +138,11 @@ spec:
                         nullable: true
                         properties:
                           account:
-                            description: Name of the storage account, beside a serviceAccountName.
+                            description: Name of the storage account, beside a serviceAccountName. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           container:
-                            description: Name of the container.
+                            description: Name of the container. A string.
                             x-kubernetes-preserve-unknown-fields: true
                           credentialsSecretRef:
                             description: |-
@@ -150,21 +150,21 @@ spec:
                               of your own.
                             properties:
                               name:
-                                description: Name of the Secret.
+                                description: Name of the Secret. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           endpoint:
-                            description: URL of the account, where it is not that of Azure's public cloud.
+                            description: URL of the account, where it is not that of Azure's public cloud. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           prefix:
-                            description: Folder in the container.
+                            description: Folder in the container. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           serviceAccountName:
                             description: |-
                               ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-                              key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                              key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -174,7 +174,7 @@ spec:
                         nullable: true
                         properties:
                           bucket:
-                            description: Name of the bucket.
+                            description: Name of the bucket. A string.
                             x-kubernetes-preserve-unknown-fields: true
                           credentialsSecretRef:
                             description: |-
@@ -182,23 +182,23 @@ spec:
                               authorities of your own.
                             properties:
                               name:
-                                description: Name of the Secret.
+                                description: Name of the Secret. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           prefix:
-                            description: Folder in the bucket.
+                            description: Folder in the bucket. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           serviceAccountName:
                             description: |-
                               ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-                              key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                              key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           workloadIdentityProvider:
                             description: |-
                               How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
-                              projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER.
+                              projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -208,7 +208,7 @@ spec:
                         nullable: true
                         properties:
                           bucket:
-                            description: Name of the bucket.
+                            description: Name of the bucket. A string.
                             x-kubernetes-preserve-unknown-fields: true
                           checksums:
                             description: |-
@@ -222,11 +222,13 @@ spec:
                               one. The key ca.crt may name authorities of your own.
                             properties:
                               name:
-                                description: Name of the Secret.
+                                description: Name of the Secret. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           endpoint:
-                            description: URL of the store, for example https://s3.example.org. Defaults to Amazon's.
+                            description: >-
+                              URL of the store, for example https://s3.example.org. Defaults to Amazon's. A
+                              string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           forcePathStyle:
@@ -236,17 +238,17 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           kmsKeyId:
-                            description: ID or ARN of the KMS key to encrypt with. Implies aws:kms.
+                            description: ID or ARN of the KMS key to encrypt with. Implies aws:kms. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           prefix:
-                            description: Folder in the bucket.
+                            description: Folder in the bucket. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           region:
                             description: >-
                               Region of the bucket. Defaults to us-east-1. Many other stores want theirs as
-                              well.
+                              well. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           serverSideEncryption:
@@ -256,7 +258,7 @@ spec:
                           serviceAccountName:
                             description: |-
                               ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-                              association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                              association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -266,10 +268,10 @@ spec:
                         nullable: true
                         properties:
                           claimName:
-                            description: Name of the PersistentVolumeClaim.
+                            description: Name of the PersistentVolumeClaim. A string.
                             x-kubernetes-preserve-unknown-fields: true
                           subPath:
-                            description: Folder on the volume.
+                            description: Folder on the volume. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -288,7 +290,7 @@ spec:
                     nullable: true
                     properties:
                       endpoints:
-                        description: "URLs at which it serves clients, for example http://etcd.shop.svc:2379. One is enough: its members tell the rest."
+                        description: "URLs at which it serves clients, for example http://etcd.shop.svc:2379. One is enough: its members tell the rest. A list."
                         items:
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
@@ -302,29 +304,29 @@ spec:
                         nullable: true
                         properties:
                           name:
-                            description: Name of the EtcdBackup.
+                            description: Name of the EtcdBackup. A string.
                             x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                       cluster:
                         description: >-
                           The cluster whose backup is taken, as NAMESPACE/NAME. It need not exist any
-                          more.
+                          more. A string.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       dataDir:
                         description: |-
                           The data dir of a member that does not run, on a volume: the folder that has `member` in it, below the subPath. What is
-                          only in the member's log comes back too. Kubernetes has to be 1.29 or later for it.
+                          only in the member's log comes back too. Kubernetes has to be 1.29 or later for it. A string.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       file:
                         description: |-
                           A snapshot that `etcdctl snapshot save` has made, or the file `db` of a member: its path in the store, below the
-                          prefix or subPath.
+                          prefix or subPath. A string.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       from:
-                        description: Name of the backup, or `latest`.
+                        description: Name of the backup, or `latest`. A string.
                         x-kubernetes-preserve-unknown-fields: true
                       identitySecretRef:
                         description: >-
@@ -333,7 +335,7 @@ spec:
                         nullable: true
                         properties:
                           name:
-                            description: Name of the Secret.
+                            description: Name of the Secret. A string.
                             x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                       store:
@@ -345,11 +347,11 @@ spec:
                             nullable: true
                             properties:
                               account:
-                                description: Name of the storage account, beside a serviceAccountName.
+                                description: Name of the storage account, beside a serviceAccountName. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               container:
-                                description: Name of the container.
+                                description: Name of the container. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               credentialsSecretRef:
                                 description: |-
@@ -357,21 +359,21 @@ spec:
                                   of your own.
                                 properties:
                                   name:
-                                    description: Name of the Secret.
+                                    description: Name of the Secret. A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                 x-kubernetes-preserve-unknown-fields: true
                               endpoint:
-                                description: URL of the account, where it is not that of Azure's public cloud.
+                                description: URL of the account, where it is not that of Azure's public cloud. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               prefix:
-                                description: Folder in the container.
+                                description: Folder in the container. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               serviceAccountName:
                                 description: |-
                                   ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-                                  key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                                  key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -381,7 +383,7 @@ spec:
                             nullable: true
                             properties:
                               bucket:
-                                description: Name of the bucket.
+                                description: Name of the bucket. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               credentialsSecretRef:
                                 description: |-
@@ -389,23 +391,23 @@ spec:
                                   authorities of your own.
                                 properties:
                                   name:
-                                    description: Name of the Secret.
+                                    description: Name of the Secret. A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                 x-kubernetes-preserve-unknown-fields: true
                               prefix:
-                                description: Folder in the bucket.
+                                description: Folder in the bucket. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               serviceAccountName:
                                 description: |-
                                   ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-                                  key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                                  key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               workloadIdentityProvider:
                                 description: |-
                                   How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
-                                  projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER.
+                                  projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -415,7 +417,7 @@ spec:
                             nullable: true
                             properties:
                               bucket:
-                                description: Name of the bucket.
+                                description: Name of the bucket. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               checksums:
                                 description: |-
@@ -429,11 +431,13 @@ spec:
                                   one. The key ca.crt may name authorities of your own.
                                 properties:
                                   name:
-                                    description: Name of the Secret.
+                                    description: Name of the Secret. A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                 x-kubernetes-preserve-unknown-fields: true
                               endpoint:
-                                description: URL of the store, for example https://s3.example.org. Defaults to Amazon's.
+                                description: >-
+                                  URL of the store, for example https://s3.example.org. Defaults to Amazon's. A
+                                  string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               forcePathStyle:
@@ -443,17 +447,17 @@ spec:
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               kmsKeyId:
-                                description: ID or ARN of the KMS key to encrypt with. Implies aws:kms.
+                                description: ID or ARN of the KMS key to encrypt with. Implies aws:kms. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               prefix:
-                                description: Folder in the bucket.
+                                description: Folder in the bucket. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               region:
                                 description: >-
                                   Region of the bucket. Defaults to us-east-1. Many other stores want theirs as
-                                  well.
+                                  well. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               serverSideEncryption:
@@ -463,7 +467,7 @@ spec:
                               serviceAccountName:
                                 description: |-
                                   ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-                                  association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                                  association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -473,10 +477,10 @@ spec:
                             nullable: true
                             properties:
                               claimName:
-                                description: Name of the PersistentVolumeClaim.
+                                description: Name of the PersistentVolumeClaim. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               subPath:
-                                description: Folder on the volume.
+                                description: Folder on the volume. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -486,7 +490,7 @@ spec:
                       to:
                         description: |-
                           Moment to go back to: a revision of etcd, or a time such as 2026-12-20T10:03:00Z where every write was stored. Left
-                          out, everything that is in the backup comes back; with `latest`, also what was written since, as far as it was stored.
+                          out, everything that is in the backup comes back; with `latest`, also what was written since, as far as it was stored. A string or a number.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -525,7 +529,7 @@ spec:
               image:
                 description: >-
                   Container image of etcd. Without a tag or digest, the tag is `v` followed by
-                  the version.
+                  the version. A string.
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
                 description: |-
@@ -536,18 +540,18 @@ spec:
                   windows:
                     description: >-
                       Windows in which it may begin. By default there is none, and each time is
-                      approved by an annotation.
+                      approved by an annotation. A list.
                     items:
                       description: A time that comes again.
                       properties:
                         duration:
-                          description: For how long it is open, as in `4h` or `90m`.
+                          description: For how long it is open, as in `4h` or `90m`. A string.
                           x-kubernetes-preserve-unknown-fields: true
                         schedule:
-                          description: "When it opens: minute, hour, day of the month, month and day of the week, as in `0 2 * * 6`."
+                          description: "When it opens: minute, hour, day of the month, month and day of the week, as in `0 2 * * 6`. A string."
                           x-kubernetes-preserve-unknown-fields: true
                         timeZone:
-                          description: Time zone of the schedule, as in `Europe/Berlin`. Defaults to UTC.
+                          description: Time zone of the schedule, as in `Europe/Berlin`. Defaults to UTC. A string.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
@@ -563,7 +567,7 @@ spec:
                   clientsFrom:
                     description: >-
                       Who may connect as a client besides the operator, as in `ingress.from` of a
-                      NetworkPolicy. Left out, everybody.
+                      NetworkPolicy. Left out, everybody. A list.
                     items:
                       properties:
                         ipBlock:
@@ -624,7 +628,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   metricsFrom:
-                    description: Who may read metrics besides the operator. Left out, everybody.
+                    description: Who may read metrics besides the operator. Left out, everybody. A list.
                     items:
                       properties:
                         ipBlock:
@@ -696,7 +700,7 @@ spec:
                     description: |-
                       History that automatic compaction keeps: a duration such as 30m or 12h (a bare number means
                       hours), or a number of revisions. 0 keeps all of it. Left out, an hour is kept, or 10000
-                      revisions.
+                      revisions. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   compactHashCheck:
@@ -1120,7 +1124,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   imagePullSecrets:
-                    description: Secrets for pulling the etcd image.
+                    description: Secrets for pulling the etcd image. A list.
                     items:
                       properties:
                         name:
@@ -1148,7 +1152,7 @@ spec:
                     description: Labels that a node must have to run a member.
                     type: object
                   priorityClassName:
-                    description: PriorityClass of the member pods.
+                    description: PriorityClass of the member pods. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   securityContext:
@@ -1233,7 +1237,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   tolerations:
-                    description: Tolerations of the member pods.
+                    description: Tolerations of the member pods. A list.
                     items:
                       properties:
                         effect:
@@ -1252,7 +1256,7 @@ spec:
                   topologySpreadConstraints:
                     description: >-
                       Topology spread constraints of the member pods. By default, members are spread
-                      over zones.
+                      over zones. A list.
                     items:
                       properties:
                         labelSelector:
@@ -1354,12 +1358,12 @@ spec:
                   size:
                     description: |-
                       Size of each volume. It may be raised where the StorageClass allows volume expansion. Members are then
-                      restarted one at a time for a larger quota, unless spec.options.quotaBackendBytes sets one.
+                      restarted one at a time for a larger quota, unless spec.options.quotaBackendBytes sets one. A string.
                     x-kubernetes-preserve-unknown-fields: true
                   storageClassName:
                     description: >-
                       StorageClass of the volumes. Defaults to the default StorageClass. It cannot be
-                      changed later.
+                      changed later. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
@@ -1377,7 +1381,7 @@ spec:
                   dnsNames:
                     description: |-
                       More DNS names and IP addresses under which clients reach the cluster, for example those of a load
-                      balancer.
+                      balancer. A list.
                     items:
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
@@ -1386,13 +1390,13 @@ spec:
                     nullable: true
                     properties:
                       group:
-                        description: Its API group; that of an external issuer is another one.
+                        description: Its API group; that of an external issuer is another one. A string.
                         x-kubernetes-preserve-unknown-fields: true
                       kind:
-                        description: "`Issuer`, in the namespace of the cluster, `ClusterIssuer`, or the kind of an external issuer."
+                        description: "`Issuer`, in the namespace of the cluster, `ClusterIssuer`, or the kind of an external issuer. A string."
                         x-kubernetes-preserve-unknown-fields: true
                       name:
-                        description: Its name.
+                        description: Its name. A string.
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   mode:
@@ -1408,7 +1412,7 @@ spec:
                     nullable: true
                     properties:
                       name:
-                        description: Name of the Secret.
+                        description: Name of the Secret. A string.
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   trustIssuerForClients:
@@ -1423,7 +1427,7 @@ spec:
                 default: "3.6.17"
                 description: |-
                   Version of etcd, for example 3.6.17. It may be changed to any patch release, and to the next or the
-                  previous minor release; members are then restarted one at a time.
+                  previous minor release; members are then restarted one at a time. A string.
                 x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "25"
+    etcd.etcd.io/crd-revision: "26"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdusers.etcd.etcd.io
@@ -40,13 +40,13 @@ spec:
                 description: The EtcdCluster, in the same namespace. Its clients have to show certificates.
                 properties:
                   name:
-                    description: Name of the EtcdCluster.
+                    description: Name of the EtcdCluster. A string.
                     type: string
                 required:
                 - name
                 type: object
               permissions:
-                description: What the user may do. Left out, nothing.
+                description: What the user may do. Left out, nothing. A list.
                 items:
                   description: Access to one key, or to all that begin alike.
                   properties:
@@ -55,11 +55,13 @@ spec:
                       description: What the user may do with them. One of Read, Write, ReadWrite.
                       type: string
                     key:
-                      description: The key.
+                      description: The key. A string.
                       nullable: true
                       type: string
                     prefix:
-                      description: Begin of the keys, for example `/billing/`. An empty one stands for all keys.
+                      description: >-
+                        Begin of the keys, for example `/billing/`. An empty one stands for all keys. A
+                        string.
                       nullable: true
                       type: string
                   type: object

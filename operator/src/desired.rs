@@ -131,6 +131,8 @@ pub struct RestoreSource {
     pub to: Option<Moment>,
     /// Its size in bytes, where that is known.
     pub size: Option<i64>,
+    /// The latest etcd version that may have written it, where that is known.
+    pub etcd_version: Option<EtcdVersion>,
     /// ID of the cluster that makes room for it, if there is one.
     pub replaces: Option<String>,
     /// Whether there is no backup of what that one has.

@@ -48,11 +48,6 @@ impl Invariant for RemovedStaysRemoved {
             self.clusters.clear();
             self.recovering_since = Some(look.at);
         }
-        // A recovery whose only member is destroyed has removed no member for good: the old ones have the best data left.
-        if self.recovering_since.is_some_and(|since| look.destroyed >= Some(since)) {
-            self.clusters.clear();
-            self.recovering_since = None;
-        }
         self.is_listed_again(look).or_else(|| self.serves_alone(look))
     }
 }
@@ -84,7 +79,12 @@ impl RemovedStaysRemoved {
             return None;
         }
         if known.members.len() == 1 && now.len() > 1 {
-            self.recovering_since = None;
+            // A recovery whose only member is destroyed has removed no member for good: the old ones have the best data left.
+            let was_damaged =
+                self.recovering_since.take().is_some_and(|it| look.destroyed >= Some(it));
+            if was_damaged && !look.members().any(|it| known.members.contains(&it.id)) {
+                known.removed.clear();
+            }
         }
         known.removed.extend(known.members.difference(&now));
         known.members = now;

@@ -145,9 +145,15 @@ async fn make(
     packer: Packer,
 ) -> Result<Done, BackupFailed> {
     let staging = (context.folder)(&job.staging).map_err(StoreFailed::Unusable)?;
-    let dialled = match context.tls()? {
+    let tls = context.tls()?;
+    let dial = async || match &tls {
         None => context.etcd.dial(&job.member, job.port).await,
-        Some(tls) => context.etcd.dial_tls(&job.member, job.port, &tls).await,
+        Some(tls) => context.etcd.dial_tls(&job.member, job.port, tls).await,
+    };
+    // A NetworkPolicy admits a new pod only once the network plugin knows its address.
+    let dialled = match dial().await {
+        Err(_) => dial().await,
+        connected => connected,
     };
     let mut client =
         dialled.map_err(|error| BackupFailed::Unreachable(job.member.clone(), error.into()))?;

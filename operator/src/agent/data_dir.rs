@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     database::Edit,
-    etcd::{CallFailed, MemberClient, WANTS_LOGIN},
+    etcd::{CallFailed, MemberClient},
 };
 
 /// The folder that each data dir has.
@@ -102,7 +102,7 @@ pub(super) async fn fetch(
         };
         match asked.await {
             Ok(client) => break client,
-            Err(failed) if failed.to_string() == WANTS_LOGIN => {
+            Err(CallFailed::WantsLogin) => {
                 return Err(FetchFailed::Locked(name));
             }
             Err(failed) if Instant::now() >= until => {

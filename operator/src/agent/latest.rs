@@ -37,8 +37,9 @@ impl fmt::Display for Incomplete {
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". Wait for it to arrive, or accept the loss and restore revision {last}: `to: {last}` in \
-                 spec.bootstrap.restore, or `@{last}` in the restore annotation"
+                ". Unless the store is a replica that is still being copied, it will not arrive. To accept the loss and restore \
+                 revision {last}, set `to: {last}` in spec.bootstrap.restore, or replace `@latest` with `@{last}` in the \
+                 restore annotation"
             ),
             None => f.write_str(". Wait for it to arrive, or restore an older backup by its name"),
         }

@@ -158,6 +158,11 @@ fn tell_what_is_meant(schema: &mut Map<String, Value>) {
         (Some(words), _) => format!("One of {}.", words.join(", ")),
         (None, Some("boolean")) => "true or false.".to_owned(),
         (None, Some("integer")) => "A number.".to_owned(),
+        (None, Some("string")) => "A string.".to_owned(),
+        (None, Some("array")) => "A list.".to_owned(),
+        _ if schema.contains_key("x-kubernetes-int-or-string") => {
+            "A string or a number.".to_owned()
+        }
         _ => return,
     };
     if let Some(Value::String(prose)) = schema.get_mut("description") {
@@ -179,5 +184,24 @@ fn known_formats(schema: &mut Value) {
         }
         Value::Array(items) => items.iter_mut().for_each(known_formats),
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_without_a_schema_type_states_its_type() {
+        let crd = json!(crate::api::crds()[0]);
+        let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+        for (field, ending) in [
+            ("/properties/version", "A string."),
+            ("/properties/backup/properties/schedule", "A string."),
+            ("/properties/tls/properties/dnsNames", "A list."),
+        ] {
+            let description = spec.pointer(field).and_then(|it| it["description"].as_str());
+            assert!(description.is_some_and(|it| it.ends_with(ending)), "{field}: {description:?}");
+        }
     }
 }

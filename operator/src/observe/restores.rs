@@ -218,8 +218,12 @@ fn with_keys(
     Ok(RestoreSource { keys, ..source })
 }
 
-/// The size of the last full backup before a target, as an estimate of the space that restoring it needs.
-fn size_at(backups: &[EtcdBackup], identity: &Identity, to: Option<Moment>) -> Option<i64> {
+/// The last full backup before a target. It estimates the space and the etcd version that the restore needs.
+fn last_before<'a>(
+    backups: &'a [EtcdBackup],
+    identity: &Identity,
+    to: Option<Moment>,
+) -> Option<&'a EtcdBackupStatus> {
     let name = Some(identity.full_name());
     let own = backups.iter().filter_map(|it| it.status.as_ref()).filter(|it| it.cluster == name);
     let before = own.filter(|it| match to {
@@ -227,7 +231,7 @@ fn size_at(backups: &[EtcdBackup], identity: &Identity, to: Option<Moment>) -> O
         Some(Moment::Time(to)) => it.completed.as_ref().is_some_and(|it| it.0 <= to),
         None => true,
     });
-    before.max_by_key(|it| it.completed.as_ref().map(|it| it.0))?.size
+    before.max_by_key(|it| it.completed.as_ref().map(|it| it.0))
 }
 
 /// Looks for what a cluster is to begin with.
@@ -386,6 +390,7 @@ impl Restores<'_> {
                 .into());
         };
         let backups = self.own_backups().await?;
+        let base = last_before(&backups, &self.desired.identity, to);
         let mut statuses = backups.iter().filter_map(|it| it.status.as_ref());
         let encrypts = options.encryption.is_some() || options.identity_secret_ref.is_some();
         Ok(RestoreSource {
@@ -393,7 +398,8 @@ impl Restores<'_> {
             cluster: self.desired.identity.full_name(),
             backup: name.to_owned(),
             to,
-            size: size_at(&backups, &self.desired.identity, to),
+            size: base.and_then(|it| it.size),
+            etcd_version: base.and_then(|it| it.etcd_version.as_ref()?.parse().ok()),
             is_encrypted: encrypts || statuses.any(EtcdBackupStatus::is_encrypted),
             ..RestoreSource::default()
         })
@@ -481,6 +487,7 @@ impl Restores<'_> {
                     backup: name.to_owned(),
                     by_name: true,
                     size: status.size,
+                    etcd_version: status.etcd_version.and_then(|it| it.parse().ok()),
                     through_log,
                     is_encrypted,
                     ..RestoreSource::default()

@@ -6,7 +6,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{damage, distrust, fence, maintenance};
+use super::{damage, distrust, fence, in_place, maintenance};
 use crate::{
     etcd::MemberReport,
     observe::{Observed, PodView},
@@ -47,14 +47,10 @@ pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timest
 
 /// The release that members run, if the spec names another one and the change has not begun.
 fn running_release(desired: &Desired, observed: &Observed) -> Option<Release> {
-    let version: EtcdVersion = observed.status.version.as_ref()?.parse().ok()?;
-    let wanted = desired.version;
-    let mut recorded = observed.status.members.iter().filter_map(|it| it.version.as_ref());
+    let (versions, wanted) = (recorded_versions(desired, observed), desired.version);
+    let version = versions.iter().copied().max()?;
     // The spec names an earlier minor release here only once etcd has prepared the databases for it.
-    if wanted == version
-        || version.is_later_minor_than(wanted)
-        || recorded.any(|it| *it == wanted.to_string())
-    {
+    if versions.contains(&wanted) || version.is_later_minor_than(wanted) {
         return None;
     }
     let template = observed.stateful_set.iter().filter_map(|set| set.image.as_ref());
@@ -64,29 +60,50 @@ fn running_release(desired: &Desired, observed: &Observed) -> Option<Release> {
     let has_begun = |image: &&String| {
         release(image).is_some_and(|it| it == wanted || it.is_later_minor_than(version))
     };
-    if images.iter().any(has_begun) {
+    if images.iter().any(has_begun) || restore_needs_upgrade(desired, observed, version) {
         return None;
     }
-    // A custom tag or a digest cannot be derived from the version.
-    let in_use = images.into_iter().find(|it| release(it).is_none_or(|it| it == version));
-    let image = in_use.filter(|it| !is_plain_tag(it, version)).cloned();
+    // Only the image in use is known to exist: the spec's repository may lack the old version, or tag it differently.
+    let is_usable = |image: &&String| {
+        release(image).is_none_or(|it| it == version)
+            && !(cannot_be_pulled(observed, image)
+                && repository(image) != repository(&desired.image))
+    };
+    let image = images.into_iter().find(is_usable).cloned();
     let image = image.unwrap_or_else(|| format!("{}:v{version}", repository(&desired.image)));
     Some(Release { version, image })
 }
 
-fn is_plain_tag(image: &str, version: EtcdVersion) -> bool {
-    image.ends_with(&format!(":v{version}"))
+/// The versions of this operator's members. `status.version` also counts external ones, and is absent on reused volumes.
+fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion> {
+    let status = &observed.status;
+    let ours =
+        status.members.iter().filter(|it| desired.identity.ordinal_of_name(&it.name).is_some());
+    let has_external = observed.recorded_others(&desired.identity).next().is_some();
+    let overall = status.version.iter().filter(|_| !has_external);
+    let versions = ours.filter_map(|it| it.version.as_ref()).chain(overall);
+    versions.filter_map(|it| it.parse().ok()).collect()
+}
+
+fn cannot_be_pulled(observed: &Observed, image: &String) -> bool {
+    let pods = observed.pods.values().filter(|pod| pod.image.as_ref() == Some(image));
+    let mut troubles = pods.filter_map(|pod| pod.trouble.as_deref());
+    troubles.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
+}
+
+/// Whether members stop for a snapshot that their release cannot read. The restore request then approves the upgrade.
+fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
+    let made_by = in_place::approved(desired, observed).and_then(|source| source.etcd_version);
+    made_by.is_some_and(|it| it.is_later_minor_than(running))
 }
 
 /// Whether the change is a minor upgrade whose backup is not complete.
 fn awaits_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
-    // A cluster without quorum cannot be backed up, and the snapshot to restore may need the later release.
-    let is_restoring = observed.restore.is_some() && !observed.membership.is_confirmed();
-    let is_missing = observed.backups.as_ref().is_some_and(|it| it.before_upgrade.is_some());
-    // Backups are not observed while the cluster is scaled to 0.
-    desired.version.is_later_minor_than(running)
-        && (is_missing || desired.size == 0)
-        && !is_restoring
+    // No backup is requested before members on reused volumes have answered, and none is observed at size 0.
+    let is_early = observed.status.version.is_none();
+    let is_missing =
+        observed.backups.as_ref().is_some_and(|it| it.before_upgrade.is_some() || is_early);
+    desired.version.is_later_minor_than(running) && (is_missing || desired.size == 0)
 }
 
 /// Whether something is broken that a new pod template may repair.

@@ -30,6 +30,8 @@ const FIRST_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const LONGEST_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// Older backups do not lengthen the delay.
 const BACKOFF_WINDOW: SignedDuration = SignedDuration::from_hours(24);
+/// Nor does a backup after which the agent stored writes for this long.
+const HELPED_FOR: SignedDuration = SignedDuration::from_mins(10);
 
 /// What is to be done for it.
 pub(super) fn follow(
@@ -60,7 +62,10 @@ pub(super) fn follow(
         // The kubelet waits for up to five minutes before it starts it again, and a busy cluster is too far ahead by then.
         // A running agent finds the backup by itself.
         Some(it) if has_backup(backups, it) && it.ip.is_none() => end(it),
-        Some(it) => full_backup(desired, backups, it, now),
+        Some(it) => {
+            let lost = || lost_request(observed, backups, it, now);
+            full_backup(desired, backups, it, it.wants_backup.or_else(lost)?, now)
+        }
     }
 }
 
@@ -70,14 +75,35 @@ fn has_backup(backups: &Backups, follower: &Follower) -> bool {
     follower.wants_backup.zip(made).is_some_and(|(asked, made)| made >= asked)
 }
 
+/// When a running agent became unready, if it seems to wait for a backup whose request was lost with the previous pod.
+fn lost_request(
+    observed: &Observed,
+    backups: &Backups,
+    follower: &Follower,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    let since = follower.silent_since?;
+    let is_waiting = follower.ip.is_some()
+        && follower.why.is_none()
+        && observed.membership.is_confirmed()
+        && now.duration_since(since) >= ready_timeout(backups) * 2;
+    let is_answered = backups.latest.as_ref().is_some_and(|it| it.time >= Some(since));
+    (is_waiting && !is_answered).then_some(since)
+}
+
+fn ready_timeout(backups: &Backups) -> SignedDuration {
+    let interval = backups.options.continuous.as_ref().and_then(Continuous::seconds);
+    READY_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
+}
+
 /// A full backup from which it can go on, unless one is on its way.
 fn full_backup(
     desired: &Desired,
     backups: &Backups,
     follower: &Follower,
+    asked: Timestamp,
     now: Timestamp,
 ) -> Option<Task> {
-    let asked = follower.wants_backup?;
     let is_held = |latest: &Latest| {
         latest.begun.is_some()
             || has_backup(backups, follower) && may_suffice(backups, latest, asked, now)
@@ -94,16 +120,18 @@ fn full_backup(
 /// Whether the running agent may still continue from the latest backup. One that was created before the request may be too old,
 /// which shows when the agent does not become ready.
 fn may_suffice(backups: &Backups, latest: &Latest, asked: Timestamp, now: Timestamp) -> bool {
-    let interval = backups.options.continuous.as_ref().and_then(Continuous::seconds);
-    let timeout = READY_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default());
     latest.time >= Some(asked)
-        || latest.completed.is_some_and(|it| now.duration_since(it) < timeout)
+        || latest.completed.is_some_and(|it| now.duration_since(it) < ready_timeout(backups))
 }
 
 /// Whether the agent has requested so many backups in a row that the next one has to wait.
 fn is_backing_off(backups: &Backups, latest: &Latest, now: Timestamp) -> bool {
     let counts = |created: &&Timestamp| {
-        Some(**created) >= backups.since && now.duration_since(**created) < BACKOFF_WINDOW
+        let has_helped =
+            backups.log.stalled_since.is_some_and(|it| it.duration_since(**created) >= HELPED_FOR);
+        Some(**created) >= backups.since
+            && now.duration_since(**created) < BACKOFF_WINDOW
+            && !has_helped
     };
     let in_a_row = latest.for_log.iter().filter(counts).count();
     let Some(doublings) = in_a_row.checked_sub(WITHOUT_BACKOFF) else { return false };

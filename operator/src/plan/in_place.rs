@@ -126,7 +126,7 @@ fn start(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
 }
 
 /// The backup for which members may be stopped.
-fn approved<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a RestoreSource> {
+pub(super) fn approved<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a RestoreSource> {
     let view = observed.restore.as_ref()?;
     let source = view.source.as_ref().ok()?;
     let is_for_this = source.replaces.is_some() && source.replaces == observed.status.cluster_id;

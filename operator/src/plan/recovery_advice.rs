@@ -235,5 +235,5 @@ fn fence_others(identity: &Identity, observed: &Observed) -> String {
     if names.is_empty() {
         return String::new();
     }
-    format!("; before that, see to it that {} never start again", names.join(", "))
+    format!("; before that, make sure that {} never start again", names.join(", "))
 }

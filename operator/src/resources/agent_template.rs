@@ -45,11 +45,7 @@ pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels
     let mut beside = template.metadata.labels.clone();
     beside.retain(|key, _| is_asked_for(key));
     beside.extend(own.clone());
-    let (member, mut selectors) = (labels(template, member.clone()), Vec::new());
-    selectors_in(&json!(template.affinity), &member, &mut selectors);
-    let spread = json!(template.topology_spread_constraints);
-    selectors_in(&spread, &member, &mut selectors);
-    let selected = |labels: &Labels| selectors.iter().filter(|it| it.matches(labels)).count();
+    let selected = scheduling_matches(template, member);
     let all = labels(template, own);
     for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OURS)) {
         let mut other = beside.clone();
@@ -64,11 +60,25 @@ pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels
     beside
 }
 
-/// The same for a pod that becomes ready: without the labels by which a Service of the user may select members.
-pub(super) fn labels_apart(template: &PodTemplate, own: Labels, member: &Labels) -> Labels {
-    let mut labels = labels_beside(template, own.clone(), member);
-    labels.retain(|key, _| key != INSTANCE && (own.contains_key(key) || is_mesh_label(key)));
-    labels
+/// A function that counts the selectors in the members' affinity and spread constraints that match a set of labels.
+fn scheduling_matches(
+    template: &PodTemplate,
+    member: &Labels,
+) -> impl Fn(&Labels) -> usize + use<> {
+    let (member, mut selectors) = (labels(template, member.clone()), Vec::new());
+    selectors_in(&json!(template.affinity), &member, &mut selectors);
+    selectors_in(&json!(template.topology_spread_constraints), &member, &mut selectors);
+    move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
+}
+
+/// The labels of a pod that becomes ready: none by which a Service of the user may select members. `None` if the members'
+/// anti-affinity would then keep the pod off their nodes.
+pub(super) fn labels_apart(template: &PodTemplate, own: Labels, member: &Labels) -> Option<Labels> {
+    let beside = labels_beside(template, own.clone(), member);
+    let mut apart = beside.clone();
+    apart.retain(|key, _| key != INSTANCE && (own.contains_key(key) || is_mesh_label(key)));
+    let selected = scheduling_matches(template, member);
+    (selected(&apart) <= selected(&beside)).then_some(apart)
 }
 
 /// Whether a label tells a service mesh how to treat a pod.

@@ -78,12 +78,7 @@ pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {
     without_staging(&mut container["volumeMounts"]);
     without_staging(&mut spec["volumes"]);
     spec["containers"] = json!([container]);
-    // A pod that runs and is never ready fires `KubePodNotReady`.
-    if let Some(fields) = spec.as_object_mut() {
-        fields.remove("readinessGates");
-    }
-    let labels =
-        template::labels_apart(&desired.pod_template, own_labels(identity), &identity.labels());
+    let labels = choose_labels(desired, &mut spec);
     let annotations = template::annotations(&desired.pod_template);
     let annotations = annotations.map(|(key, value)| (key.as_str(), value.as_str()));
     let annotations: BTreeMap<_, _> = annotations.chain([(SAFE_TO_EVICT, "true")]).collect();
@@ -108,16 +103,28 @@ pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {
     Some(pod)
 }
 
+/// Removes the readiness gate from `spec` if the pod can do without the labels by which a Service may select it. A pod that
+/// runs and is never ready fires `KubePodNotReady`.
+fn choose_labels(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
+    let (pod, own) = (&desired.pod_template, own_labels(&desired.identity));
+    let member = desired.identity.labels();
+    let apart = template::labels_apart(pod, own.clone(), &member);
+    if let Some(fields) = spec.as_object_mut().filter(|_| apart.is_some()) {
+        fields.remove("readinessGates");
+    }
+    apart.unwrap_or_else(|| template::labels_beside(pod, own, &member))
+}
+
 fn own_labels(identity: &Identity) -> BTreeMap<String, String> {
     labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
 }
 
-/// The same pod with the labels of a backup pod, for an admission policy that requires one of the user's. A Service may select
-/// it, so it never becomes ready. `None` if the user has no such labels.
+/// The same pod with the labels of a backup pod, for an admission policy that requires one of them. A Service may select
+/// it, so it never becomes ready. `None` if it has them already.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, own_labels(&desired.identity));
-    let labels = template::labels_beside(&desired.pod_template, own.clone(), &identity.labels());
-    labels.keys().find(|key| !own.contains_key(*key) && !template::is_mesh_label(key))?;
+    let labels = template::labels_beside(&desired.pod_template, own, &identity.labels());
+    labels.keys().find(|key| pod["metadata"]["labels"][key].is_null())?;
     let mut pod = pod.clone();
     for (key, value) in labels {
         if pod["metadata"]["labels"][&key].is_null() {
@@ -256,7 +263,9 @@ mod tests {
         let (image, variables, options) = ("operator", &BTreeMap::new(), &options);
         let source = FollowSource { image, variables, options, over_tls: false, recoveries: 0 };
         let plain = follow_pod(&desired, &source).expect("a pod");
-        assert_eq!(with_user_labels(&plain, &desired), None);
+        let fallback = with_user_labels(&plain, &desired).expect("it lacks the instance label");
+        assert_eq!(fallback["metadata"]["labels"]["app.kubernetes.io/instance"], "demo");
+        assert_eq!(with_user_labels(&fallback, &desired), None);
 
         let labels = [("example.com/role", "etcd"), ("sidecar.istio.io/inject", "false")];
         desired.pod_template.metadata.labels =
@@ -272,5 +281,21 @@ mod tests {
         assert_eq!(fallback["metadata"]["labels"]["example.com/role"], "etcd");
         assert!(fallback["spec"]["readinessGates"][0].is_object());
         assert_eq!(made_from(&fallback), made_from(&pod));
+    }
+
+    #[test]
+    fn it_keeps_a_label_that_the_members_anti_affinity_requires_on_their_nodes() {
+        let (mut desired, options) = cluster(json!({}));
+        let others =
+            json!({"key": "app.kubernetes.io/instance", "operator": "NotIn", "values": ["demo"]});
+        let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchExpressions": [others]}});
+        let affinity =
+            json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+        desired.pod_template.affinity = serde_json::from_value(affinity).expect("an affinity");
+        let (image, variables, options) = ("operator", &BTreeMap::new(), &options);
+        let source = FollowSource { image, variables, options, over_tls: false, recoveries: 0 };
+        let pod = follow_pod(&desired, &source).expect("a pod");
+        assert_eq!(pod["metadata"]["labels"]["app.kubernetes.io/instance"], "demo");
+        assert!(pod["spec"]["readinessGates"][0].is_object());
     }
 }

@@ -226,3 +226,21 @@ fn backups_for_the_log_back_off() {
         assert!(is_planned(in_a_row, minutes), "{in_a_row}");
     }
 }
+
+#[test]
+fn a_backup_request_that_was_lost_with_its_pod_is_made_up_for() {
+    let ago = |minutes| Some(NOW - SignedDuration::from_mins(minutes));
+    let is_planned = |silent_minutes, backup_minutes| {
+        let waiting = Follower {
+            made_from: Some("now".into()),
+            silent_since: ago(silent_minutes),
+            ip: Some("10.0.0.1".into()),
+            ..Follower::default()
+        };
+        let (desired, mut observed) = followed(SETTLED, Some(waiting));
+        let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
+        latest.time = ago(backup_minutes);
+        tasks(&desired, &observed).iter().any(|it| it.starts_with("create EtcdBackup demo-log-"))
+    };
+    assert_eq!([is_planned(1, 9), is_planned(3, 9), is_planned(3, 2)], [false, true, false]);
+}

@@ -2,7 +2,8 @@
 
 use operator::{
     api::Maintenance,
-    observe::{Backups, Observed},
+    desired::RestoreSource,
+    observe::{Backups, First, Observed, RestoreView},
     plan::{Action, Restart, audit::audit, plan},
     resources::member_config,
     tls::CertificatesState,
@@ -125,4 +126,37 @@ fn the_template_gets_a_later_minor_release_only_after_the_backup() {
     assert!(keeps_template(&cluster));
     cluster.1.backups = Some(Backups::default());
     assert!(!keeps_template(&cluster));
+}
+
+/// A cluster on 3.5 without pods, whose upgrade to 3.6 waits for the window.
+fn stopped_before_an_upgrade() -> (Desired, Observed) {
+    let (mut desired, mut observed) = with_pending_edit(&format!("{HEALTHY}\n membership unknown"));
+    desired.version = "3.6.16".parse().expect("a version");
+    observed.status.members.iter_mut().for_each(|it| it.version = Some("3.5.26".to_owned()));
+    observed.pods.clear();
+    (desired, observed)
+}
+
+#[test]
+fn a_restore_brings_an_upgrade_only_if_its_snapshot_needs_it() {
+    let keeps = |source: Result<&str, &str>| {
+        let mut cluster = stopped_before_an_upgrade();
+        let source = source.map_err(str::to_owned).map(|version| RestoreSource {
+            replaces: Some("c".to_owned()),
+            etcd_version: version.parse().ok(),
+            ..RestoreSource::default()
+        });
+        cluster.1.restore = Some(RestoreView { source, pod: None, first: First::Done });
+        keeps_template(&cluster)
+    };
+    assert_eq!([Ok("3.6.16"), Ok("3.5.26"), Err("no such backup")].map(keeps), [false, true, true]);
+}
+
+#[test]
+fn members_on_reused_volumes_start_on_their_old_release_until_the_backup_is_made() {
+    let mut cluster = stopped_before_an_upgrade();
+    cluster.0.maintenance = None;
+    assert!(!keeps_template(&cluster), "there is no backup store");
+    cluster.1.backups = Some(Backups::default());
+    assert!(keeps_template(&cluster));
 }

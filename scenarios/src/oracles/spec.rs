@@ -54,6 +54,10 @@ impl SpecOracle {
         self.was_pruned = true;
     }
 
+    pub(crate) fn was_pruned(&self) -> bool {
+        self.was_pruned
+    }
+
     /// Checks an observation and the EtcdCluster as JSON.
     pub(crate) fn judge(
         &mut self,

@@ -100,7 +100,14 @@ fn is_well(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(name(it) == pod && is_asked(it)))
+        && !is_full(cluster)
         && !members.iter().any(|it| has_lost_its_certificates(api, it))
+}
+
+/// Whether a NOSPACE alarm blocks writes. Pods stay ready, and a larger quota needs restarts.
+fn is_full(cluster: &Value) -> bool {
+    let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|it| it["reason"] == "NoSpace")
 }
 
 /// Whether the TLS Secret that a pod started with was deleted. Its member is ready, but rejects every new client.

@@ -42,7 +42,7 @@ fn cause(exit: &ContainerStateTerminated) -> String {
     let known = LastWords::of(log).map(|it| it.to_string());
     known.or_else(|| log.lines().find_map(fatal_message)).unwrap_or_else(|| {
         let code = exit.exit_code;
-        format!("it exited with code {code}: see `kubectl logs POD -c {CONTAINER}`")
+        format!("it exited with code {code}: see the log of the container {CONTAINER} in the restore pod")
     })
 }
 

@@ -52,7 +52,7 @@ impl Run<'_> {
         let act = async |user: &User, cluster: &Cluster| (deed.row.act)(user, cluster, deed).await;
         let is_done = self.attempt(deed, act).await?;
         if matches!(deed.row.data, Data::Begins | Data::BeginsAgain | Data::Returns) {
-            self.oracles.is_creation_rejected = !is_done;
+            self.oracles.is_creation_rejected = !is_done && self.oracles.spec.was_pruned();
             self.request_new_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_ledger());
         }

@@ -42,7 +42,7 @@ pub(in crate::runner) struct Oracles {
     pub(super) newest_release: Option<(u16, u16)>,
     /// The cluster has reached an end state that is correct, but in which the remaining expectations do not apply.
     pub(super) is_finished: bool,
-    /// The API server rejected the last attempt to create the cluster, as it does under a CRD that lacks a field.
+    /// The API server rejected the last attempt to create the cluster, after a fault had installed an older CRD.
     pub(super) is_creation_rejected: bool,
 }
 
