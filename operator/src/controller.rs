@@ -277,6 +277,7 @@ async fn work_in<F>(
         pods: backup_watches.pod_store.clone(),
         backups: backup_watches.store.clone(),
         turns: Mutex::default(),
+        priority: Default::default(),
     };
     let context = Arc::new(Context {
         filled,

@@ -5,6 +5,7 @@
 //! finds the pod by its name. Of a cluster, one backup is made at a time.
 
 mod arguments;
+mod priority;
 
 use std::{
     collections::BTreeMap,
@@ -47,6 +48,7 @@ use crate::{
             BACKUP_LABEL, BackupSource, backup_pod, backup_pod_name, cluster_of_backup,
             earlier_backup_pod_name, pulled, with_room,
         },
+        follow_pod::log_backup_prefix,
         image_check::check_image,
     },
     validate::{BackedUp, for_backups, validate},
@@ -64,6 +66,7 @@ pub(super) struct Context {
     pub(super) pods: Store<Pod>,
     pub(super) backups: Store<EtcdBackup>,
     pub(super) turns: Turns,
+    pub(super) priority: priority::Priority,
 }
 
 /// Whose pod was made last for each cluster, by namespace and name, for as long as the cache may not show it.
@@ -246,6 +249,9 @@ impl Context {
             return Ok(());
         }
         let (own, of) = (backup.name_any(), cluster_of(backup));
+        let is_scheduled = backup.annotations().contains_key(SCHEDULED)
+            && !own.starts_with(&log_backup_prefix(&of[1]));
+        self.priority.ask(&of, &own, is_scheduled)?;
         let pods = self.pods.state();
         let others = pods.iter().filter_map(|pod| {
             let works_for = pod.labels().get(BACKUP_LABEL)?;

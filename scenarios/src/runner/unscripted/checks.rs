@@ -177,6 +177,10 @@ impl Run<'_> {
                     Progress::DeadEnd(format!("its spec is rejected ({reason})"))
                 }
                 (None, Ok(())) if is_ready => Progress::Done,
+                (None, _) if awaits_impossible_backup(&run.oracles.object) => Progress::DeadEnd(
+                    "its version change needs a backup, and the simulator has no such store"
+                        .to_owned(),
+                ),
                 (None, Err(missing)) if is_ready => {
                     Progress::Waiting(format!("the cluster is Ready, but {missing}"))
                 }
@@ -258,6 +262,14 @@ impl Run<'_> {
         })
         .await
     }
+}
+
+/// Whether the cluster is to change its minor release, and its backup store is one that no backup reaches.
+fn awaits_impossible_backup(object: &Value) -> bool {
+    let minor = |part: &str| object[part]["version"].as_str().and_then(release);
+    object["spec"]["backup"]["store"].is_object()
+        && !TABLE.has_reachable_store(&object["spec"])
+        && minor("spec").zip(minor("status")).is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Names the state by its condition reason, which is the same in every run that is stuck for the same cause.

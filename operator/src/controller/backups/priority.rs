@@ -1,0 +1,50 @@
+//! Lets a requested backup go before scheduled ones, which would starve it when backups take longer than the schedule's period.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+/// A backup that waits for its turn asks again every two seconds. One that has stopped asking holds up no other.
+const ASKS_WITHIN: Duration = Duration::from_secs(10);
+
+/// For each cluster, by namespace and name: the requested backup that last asked for its turn, and when.
+#[derive(Default)]
+pub(in crate::controller) struct Priority(Mutex<BTreeMap<[String; 2], (String, Instant)>>);
+
+impl Priority {
+    /// Records that a backup wants to start. For a scheduled one, fails with the name of the backup that goes first.
+    pub(super) fn ask(
+        &self,
+        cluster: &[String; 2],
+        name: &str,
+        is_scheduled: bool,
+    ) -> Result<(), String> {
+        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        waiting.retain(|_, (_, asked)| asked.elapsed() < ASKS_WITHIN);
+        if is_scheduled {
+            return waiting.get(cluster).map_or(Ok(()), |(first, _)| Err(first.clone()));
+        }
+        waiting.insert(cluster.clone(), (name.to_owned(), Instant::now()));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_scheduled_backup_yields_while_a_requested_one_of_its_cluster_waits() {
+        let [demo, other] = ["demo", "other"].map(|name| ["n".to_owned(), name.to_owned()]);
+        let priority = Priority::default();
+        assert_eq!(priority.ask(&demo, "manual", false), Ok(()));
+        assert_eq!(priority.ask(&demo, "nightly", true), Err("manual".to_owned()));
+        assert_eq!(priority.ask(&other, "nightly", true), Ok(()));
+        tokio::time::advance(ASKS_WITHIN).await;
+        assert_eq!(priority.ask(&demo, "nightly", true), Ok(()));
+    }
+}
