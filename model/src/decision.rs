@@ -14,7 +14,7 @@ use std::{
 use jiff::Timestamp;
 use operator::{
     observe::Observed,
-    plan::{Action, Plan, Removal, Restart, audit::audit},
+    plan::{Action, Plan, Removal, Restart, Seeding, audit::audit},
     report,
     validate::Desired,
     version::EtcdVersion,
@@ -49,6 +49,8 @@ pub struct Decision {
     /// Every member's configuration file.
     pub files: Option<[File; SLOTS]>,
     pub act: Option<Act>,
+    /// The number of first members whose volumes are to be seeded.
+    pub seeds: Option<u8>,
     /// What the status says afterwards.
     pub records: [Record; SLOTS],
     /// Whether the status has the cluster's ID afterwards.
@@ -134,6 +136,10 @@ impl<'a> Decisions<'a> {
             replicas: plan.replicas.map(|count| u8::try_from(count).unwrap_or(u8::MAX)),
             files: plan.config.as_ref().map(|files| self.terms.read_files(files)),
             act: plan.action.as_ref().map(act),
+            seeds: match plan.seeding {
+                Some(Seeding::Create { members, .. }) => u8::try_from(members).ok(),
+                _ => None,
+            },
             records,
             has_id: report::cluster_id(&observed).is_some(),
             settled: plan.action.is_none() && plan.waiting.is_none(),

@@ -14,7 +14,7 @@
 //! [`trust`] is a world of its own, with the certificates instead of the members.
 //!
 //! What is not modelled: recovery of a lost quorum on the user's word, alarms, volumes that grow,
-//! learners that lag, upgrades between versions, configuration files that reach a pod late, and a
+//! the steps of seeding a new cluster, learners that lag, upgrades between versions, configuration files that reach a pod late, and a
 //! world that moves between a look and the act that follows from it. One age holds for all that has
 //! one: a pod that is old beside one that is young is not seen.
 

@@ -11,7 +11,8 @@ use crate::{
     picture::{Age, Picture},
     safety::{self, Broken},
     world::{
-        Claim, File, Pod, Proposal, Record, SLOTS, Set, Template, Volume, Whom, World, slots, small,
+        Claim, Data, File, Member, Pod, Proposal, Record, Role, SLOTS, Set, Template, Told, Volume,
+        Whom, World, slots, small,
     },
 };
 
@@ -76,6 +77,10 @@ fn run(world: &World, end: End, decision: &Decision, limit: usize) -> Result<Wor
         report(world, &mut after, decision);
         return Ok(after);
     }
+    if let Some(members) = decision.seeds {
+        seed(&mut after, members);
+        return Ok(after);
+    }
     declare(&mut after, decision);
     safety::declaration(world, &after)?;
     if end == End::AfterDeclaring {
@@ -92,6 +97,24 @@ fn run(world: &World, end: End, decision: &Decision, limit: usize) -> Result<Wor
         report(world, &mut after, decision);
     }
     Ok(after)
+}
+
+/// Seeds the volumes and records the cluster in one step: no member runs in between. The executor first confirms that the
+/// cluster has no ID.
+fn seed(world: &mut World, members: u8) {
+    if world.kube.has_id {
+        return;
+    }
+    for slot in 0..usize::from(members) {
+        world.members[slot] = Member { role: Role::Voter, told: Told::Name, data: Data::Here };
+        let seen = &mut world.kube.slots[slot];
+        seen.claim = Claim::Bound;
+        seen.record = Record { whom: Whom::Present, learner: false, volume: Volume::Same };
+        if let Some(cache) = &mut world.cache {
+            cache.same_claim[slot] = false;
+        }
+    }
+    (world.kube.has_id, world.formed) = (true, true);
 }
 
 /// Objects are written when they differ from what is seen. Before members are told to begin, or all

@@ -50,7 +50,7 @@ pub use client_service::ClientService;
 pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED, MAX_SIZE, PAUSED, SpecVersion};
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
 pub(crate) use conditions::{
-    JOINING, MOVED_OUT, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
+    BOOTSTRAPPING, JOINING, MOVED_OUT, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
 };
 pub use defragmentation::Defragmentation;
 pub(crate) use encryption::{ENCRYPTED, Recipient, SECRET_KEY, has_secret_key, recipients};

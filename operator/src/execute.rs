@@ -18,6 +18,7 @@ mod follow;
 mod outcome;
 mod restart;
 mod restore;
+mod seed;
 #[cfg(test)]
 mod stale_cache_tests;
 mod tasks;

@@ -279,6 +279,7 @@ fn volume(observed: &Observed, ordinal: u32) -> String {
 
 fn next(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut next: Vec<String> = plan.tasks.iter().map(ToString::to_string).collect();
+    next.extend(plan.seeding.as_ref().map(ToString::to_string));
     if let Some(files) = &plan.config
         && observed.config.as_ref() != Some(files)
     {

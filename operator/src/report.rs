@@ -26,7 +26,7 @@ use crate::{
     legacy,
     observe::{Kept, Membership, Observed, PodView},
     plan::{
-        Gate, Plan, Waiting, is_late, is_made_by_newer, largest_volume, last_index,
+        Gate, Plan, Seeding, Waiting, is_late, is_made_by_newer, largest_volume, last_index,
         pending_approvals, successor,
     },
     validate::{Desired, Invalid},
@@ -54,6 +54,7 @@ pub fn status(
     let settled = is_settled(desired, observed, plan, outcome, &gate);
     let phase = match plan.waiting {
         Some(Waiting::Restoring { .. }) if !desired.deleting => Phase::Creating,
+        _ if matches!(plan.seeding, Some(Seeding::Record { .. })) => Phase::Creating,
         _ => phase(desired, observed, &gate, settled),
     };
     let selector: Vec<String> = desired
@@ -62,8 +63,13 @@ pub fn status(
         .into_iter()
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
+    let seeded = match &plan.seeding {
+        Some(Seeding::Record { members, volumes }) => Some((*members, volumes)),
+        _ => None,
+    };
     let cluster_id = successor(desired, observed)
         .or_else(|| others::joined(observed, plan).map(|it| it.id))
+        .or_else(|| seeded.map(|(members, _)| desired.identity.bootstrap_cluster_id(members)))
         .map(|id| format!("{id:x}"))
         .or_else(|| cluster_id(observed));
     EtcdClusterStatus {
@@ -85,9 +91,10 @@ pub fn status(
         endpoints: connections::endpoints(desired, observed),
         tls: connections::tls(desired, observed),
         selector: Some(selector.join(",")),
-        members: match others::joined(observed, plan) {
-            Some(host) => others::members(desired, host),
-            None => members::statuses(desired, observed, &gate, now),
+        members: match (others::joined(observed, plan), seeded) {
+            (Some(host), _) => others::members(desired, host),
+            (None, Some((count, volumes))) => members::seeded(&desired.identity, count, volumes),
+            (None, None) => members::statuses(desired, observed, &gate, now),
         },
         guest: others::is_guest(desired, observed, plan),
         pending_approvals: pending_approvals(plan),

@@ -275,25 +275,6 @@ fn an_object_of_somebody_else() {
     breaks(STORY, "adopts-anything", "what belongs to somebody else is left alone");
 }
 
-#[test]
-fn a_removed_member_that_serves_a_cluster_of_its_own() {
-    let story = include_str!("../files/first-member-begins-again.scenario");
-    breaks(story, "restart-is-forgotten", "a removed member never comes back");
-}
-
-/// What the empty cluster has acknowledged is lost, so the run cannot pass.
-#[test]
-fn a_second_cluster_that_outgrows_the_real_one_costs_no_copy_and_no_recovery() {
-    let story = include_str!("../files/first-member-left-behind.scenario");
-    let traffic = "deleted with it\ntraffic: 2 puts and 1 reads per second over 5 keys";
-    let run = run(&story.replace("deleted with it", traffic), None);
-    let broken = run["violations"].as_array().expect("a list").iter().map(|it| &it["invariant"]);
-    let broken: Vec<&str> = broken.filter_map(Value::as_str).collect();
-    assert!(broken.contains(&"revisions never go back"), "{broken:?}");
-    assert!(!broken.iter().any(|it| it.contains("copy") || it.contains("volume")), "{broken:?}");
-    assert!(run["steps"].to_string().contains("demo-0 is promoted to voter"), "{run}");
-}
-
 fn fails(story: &str, planted: &str, expectation: &str) {
     let run = run(story, Some(planted));
     let reason = run["reason"].as_str().expect("a reason");

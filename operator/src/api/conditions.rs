@@ -21,6 +21,8 @@ pub(crate) const QUORUM_LOST: &str = "QuorumLost";
 pub(crate) const RESTORING: &str = "Restoring";
 /// Why it is not available: its size is 0.
 pub(crate) const STOPPED: &str = "Stopped";
+/// Why it is not available: its members have not started yet.
+pub(crate) const BOOTSTRAPPING: &str = "Bootstrapping";
 /// Why it is not available: its size was 0 a moment ago.
 pub(crate) const RESUMING: &str = "Resuming";
 /// Why it is not available: its members join a cluster that runs, and none of them has a vote yet.

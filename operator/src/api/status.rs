@@ -9,7 +9,9 @@ use k8s_openapi::apimachinery::pkg::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BackupStatus, RestoreStatus, RetentionPolicy, TlsStatus, schema};
+use super::{
+    AVAILABLE, BOOTSTRAPPING, BackupStatus, RestoreStatus, RetentionPolicy, TlsStatus, schema,
+};
 
 /// Observed state of the etcd cluster.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
@@ -115,6 +117,20 @@ pub struct PendingApproval {
 }
 
 impl EtcdClusterStatus {
+    /// Whether the bootstrap has recorded the first members, and none of them has answered yet.
+    pub(crate) fn awaits_first_members(&self) -> bool {
+        let mut conditions = self.conditions.iter();
+        let is_bootstrapping =
+            conditions.any(|it| it.type_ == AVAILABLE && it.reason == BOOTSTRAPPING);
+        let is_new = is_bootstrapping && !self.guest && !self.members.is_empty();
+        is_new && self.members.iter().all(|it| it.version.is_none())
+    }
+
+    /// Whether the cluster has an ID and is past the first start of its members.
+    pub(crate) fn has_started(&self) -> bool {
+        self.cluster_id.is_some() && !self.awaits_first_members()
+    }
+
     /// The same for a CRD before revision 25.
     pub(crate) fn without_restore_fields(self) -> Self {
         let (recovered_at, logged_revision, restore) = (None, None, None);
@@ -188,8 +204,8 @@ pub struct MemberStatus {
     /// URLs at which the member serves clients. Only of members that this operator does not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<String>,
-    /// Whether the member has lost its data and begun an empty cluster of its own. It is not believed until it
-    /// lists the other members again.
+    /// Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator ignores
+    /// the member's answers until it is replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_again: bool,
 }

@@ -133,6 +133,9 @@ impl Reconcile<'_> {
         if executor.ask_all(asked, Instant::now(), observed).await?.is_err() {
             return Ok(Outcome::Nothing);
         }
+        if let Some(step) = &plan.seeding {
+            executor.seed(step, observed).await?;
+        }
         // What Kubernetes refuses may be for the very member that is to leave.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));
         let refused = match executor.declare(plan, observed, &look.live).await {

@@ -24,6 +24,7 @@ use tokio::sync::Notify;
 use super::{
     AgentPod, Follower, LatestBackups, LiveObjects, Observed, Packed, PodView, agent_pod,
     kept_claims::{is_of_another, volumes_of},
+    seeds::seeds,
     strangers, views,
 };
 use crate::{
@@ -117,6 +118,7 @@ impl Stores {
                 .filter(|it| !given && may_begin.map(|it| it.trim()) != Some(&it.uid)),
             still_earlier: earlier.collect(),
             pods: self.pods_of(identity),
+            seeds: seeds(identity, |name| read(&self.pods, name, &identity.namespace)),
             claims: seen(&live.claims),
             left: live.left.iter().map(|(o, claim)| (*o, views::left(claim, identity))).collect(),
             stateful_set: live.stateful_set.as_ref().map(|set| views::stateful_set(set, identity)),

@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     Connections, Host, Membership, Observed, PodView, corruption::corruption, foreign, others,
-    second_cluster,
 };
 use crate::{
     agent::SAVED_REVISION,
@@ -61,13 +60,10 @@ pub async fn observe(
         pod.misconfigured = connections.is_locked(pod);
         pod.restart_asked &= !all_ask;
     }
-    let doubted = second_cluster::ask(identity, &mut observed, dial, connections).await;
+    observed.recall_first_member();
     observed.membership = membership(&observed, dial, connections).await;
     while foreign::discard(identity, &mut observed) {
         observed.membership = membership(&observed, dial, connections).await;
-    }
-    if let Some(list) = doubted {
-        observed.compare_first_member(&list);
     }
     observed.corruption = corruption(&observed, dial, connections).await;
     let unreached = others::unreached(identity, &observed, dial, connections).await;
@@ -191,7 +187,7 @@ fn answered_before(identity: &Identity, observed: &Observed, ordinal: u32) -> bo
             .any(|member| member.healthy && identity.ordinal_of_name(&member.name) == Some(ordinal))
 }
 
-pub(super) async fn report(
+async fn report(
     dial: &dyn Dial,
     connections: &Connections,
     pod: &PodView,

@@ -24,6 +24,7 @@ mod refusals;
 mod restores;
 mod saved;
 mod second_cluster;
+mod seeds;
 mod strangers;
 mod views;
 
@@ -69,7 +70,7 @@ pub use packed::{Packed, Packer};
 pub use refusals::refusal;
 pub use restores::{BEFORE_RESTORE, First, RestoreRequest, RestoreView, Restores};
 pub(crate) use restores::{OUTAGE, before_restore, first_data, has_begun};
-pub(crate) use second_cluster::may_have_first_file;
+pub use seeds::SeedView;
 pub(crate) use strangers::other_operator;
 pub use strangers::{EarlierCluster, Stranger, foreign_pods, strangers};
 pub(crate) use views::{capacity, is_owned_by, lasting_size, requested};
@@ -79,6 +80,8 @@ pub(crate) use views::{capacity, is_owned_by, lasting_size, requested};
 pub struct Observed {
     /// Pods by ordinal.
     pub pods: BTreeMap<u32, PodView>,
+    /// The pods that create the data directories of a new cluster, by ordinal.
+    pub seeds: BTreeMap<u32, SeedView>,
     /// Volumes by ordinal.
     pub claims: BTreeMap<u32, ClaimView>,
     /// Those of an earlier cluster that this one is to go on with, and that are not taken over yet.
@@ -89,7 +92,7 @@ pub struct Observed {
     pub config: Option<BTreeMap<String, String>>,
     /// What each pod's member says of itself, by ordinal; absent for pods without an address.
     pub reports: BTreeMap<u32, Result<MemberReport, String>>,
-    /// ID of the first member, where it has begun an empty cluster of its own. Its word is not among the reports.
+    /// ID of the member that the status marks with `beganAgain`. Its answer is not among the reports.
     pub second_cluster: Option<u64>,
     /// What each member says of its database, by ordinal, of those that answer.
     pub databases: BTreeMap<u32, Database>,
@@ -199,7 +202,7 @@ pub struct PodView {
     pub joined: bool,
     /// Whether it was changed for the kubelet to look at it again.
     pub resynced: bool,
-    /// Whether it was changed for the kubelet to bring its configuration file.
+    /// Whether it has the annotation `etcd.etcd.io/bootstrapped`, which only earlier releases set.
     pub refreshed: bool,
     /// The node that it was given to.
     pub node: Option<String>,
@@ -291,6 +294,8 @@ pub struct ClaimView {
     pub owned: bool,
     /// Whose data it says that it has.
     pub data_of: Option<DataOf>,
+    /// The number of members that the cluster is bootstrapped with, if the PVC was created for that.
+    pub initial_members: Option<u32>,
 }
 
 /// How the data of a member outlives a recovery that went on without it.

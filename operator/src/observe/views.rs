@@ -26,6 +26,7 @@ use crate::{
         data_of::DATA_OF,
         pod::{CONTAINER, REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH},
         rendering,
+        seed_pod::INITIAL_MEMBERS,
         stateful_set::{BACKED_UP, KEPT, KEPT_CLAIM, REPLACES, RESTORED},
         tls,
     },
@@ -44,7 +45,7 @@ pub(super) fn pods<P: Borrow<Pod>>(
     found.collect()
 }
 
-fn pod(pod: &Pod) -> PodView {
+pub(super) fn pod(pod: &Pod) -> PodView {
     let status = pod.status.as_ref();
     let container = status
         .and_then(|status| status.container_statuses.as_ref())
@@ -160,6 +161,7 @@ pub(super) fn claim(claim: &PersistentVolumeClaim, identity: &Identity) -> Claim
         replaces: claim.annotations().get(REPLACES).cloned(),
         backed_up: claim.annotations().get(BACKED_UP).cloned(),
         data_of: claim.annotations().get(DATA_OF).and_then(|it| it.parse().ok()),
+        initial_members: claim.annotations().get(INITIAL_MEMBERS).and_then(|it| it.parse().ok()),
         kept: claim.annotations().get(KEPT).map(|how| match how.as_str() {
             KEPT_CLAIM => Kept::Claim,
             _ => Kept::Volume,

@@ -171,6 +171,7 @@ pub enum Restart {
     /// It trusts no certificate that anybody still has.
     Locked,
     /// Its member was removed, and has begun an empty cluster of its own.
+    #[deprecated = "never planned: members can no longer bootstrap a cluster"]
     SecondCluster,
 }
 
@@ -251,6 +252,7 @@ impl Restart {
             Self::Requested => "PodRestarted",
             Self::Fenced => "MemberFenced",
             Self::Released => "MemberReleased",
+            #[expect(deprecated)]
             Self::EarlierMember | Self::SecondCluster => "StalePodRestarted",
             Self::VolumeGone => "PodWithoutVolumeRestarted",
             Self::ForceNewCluster => "RecoveryStarted",
@@ -278,6 +280,7 @@ impl fmt::Display for Restart {
             Self::Stranded => "it is isolated from the other members",
             Self::Standoff => "it and another member wait for each other to start",
             Self::Locked => "it trusts no certificate that anybody still has",
+            #[expect(deprecated)]
             Self::SecondCluster => "its member was removed, and serves an empty cluster of its own",
         })
     }

@@ -161,11 +161,6 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding
 fn is_harmless(observed: &Observed, action: &Action) -> bool {
     match action {
         Action::GrowVolume { .. } | Action::WakeKubelet { .. } | Action::KeepVolume { .. } => true,
-        // It is nobody that the cluster has.
-        Action::RestartPod { ordinal, why: Restart::SecondCluster, .. } => {
-            *ordinal == 0
-                && observed.second_cluster.is_some_and(|it| observed.recorded(it).is_none())
-        }
         Action::RestartPod { ordinal, .. } | Action::UpdateImage { ordinal, .. } => {
             let pod = observed.pods.get(ordinal);
             pod.is_some_and(|pod| !(pod.running && pod.ready))

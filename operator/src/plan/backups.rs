@@ -23,7 +23,7 @@ pub(super) fn tasks(
     now: Timestamp,
 ) -> Vec<Task> {
     // Before a cluster has begun there is nothing to back up.
-    let backups = observed.backups.as_ref().filter(|_| observed.status.cluster_id.is_some());
+    let backups = observed.backups.as_ref().filter(|_| observed.status.has_started());
     // While a backup takes its place, one would be asked for of one cluster, and made of another.
     let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     // A scheduled backup prunes the store, which could delete the source of a pending restore.

@@ -1,13 +1,10 @@
-//! The first members of a cluster.
-//!
-//! Owns: how many members a cluster begins with, and when it has begun.
-//! Always holds: the number is written down (as configuration files) before the first pod exists,
-//! and `initial-cluster-state: new` is never written again once the cluster has an ID.
-//! Deliberately does not know: growth; a size changed meanwhile is reached afterwards.
+//! Whether a cluster has been bootstrapped, and the first start of its members. `seed.rs` creates their data directories.
 
 use std::collections::BTreeMap;
 
-use super::{Plan, Waiting, first_trouble};
+use jiff::Timestamp;
+
+use super::{Plan, Waiting, first_trouble, rules, seed};
 use crate::{
     api::MAX_SIZE, identity::Identity, observe::Observed, resources::member_config,
     validate::Desired,
@@ -44,42 +41,57 @@ pub(super) fn beside(desired: &Desired, observed: &Observed) -> Option<Waiting> 
     Some(Waiting::EarlierCluster { name, namespace, earlier, others, size: desired.size })
 }
 
-/// Starts the first members together, or waits for them.
-pub(super) fn plan(desired: &Desired, observed: &Observed) -> Plan {
-    let Some(first) = first_members(desired, observed) else {
+/// The next step for a cluster that starts empty and has no ID yet.
+pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let started = started_without_seeds(desired, observed);
+    if started.is_none() && desired.size == 0 {
         return Plan::default();
-    };
-    if let Some(earlier) = beside(desired, observed) {
-        return Plan::wait(earlier);
     }
+    match (beside(desired, observed), started) {
+        (Some(earlier), _) => Plan::wait(earlier),
+        (None, Some(first)) => continue_without_seeds(desired, observed, first),
+        (None, None) => seed::plan(desired, observed, now),
+    }
+}
+
+/// Whether the plan still needs the seed pods.
+pub(super) fn is_seeding(plan: &Plan, observed: &Observed) -> bool {
+    let has_members = observed.status.cluster_id.is_some() || plan.replicas.is_some();
+    !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
+}
+
+/// Reports a cluster whose members have never answered as starting, not as having lost its quorum, unless data is lost.
+pub(super) fn first_start(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
+    let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
+    if !is_silent || !observed.status.awaits_first_members() {
+        return plan;
+    }
+    let wanted = u32::try_from(observed.status.members.len()).unwrap_or(MAX_SIZE);
+    Plan { waiting: Some(starting(desired, observed, wanted)), ..plan }.by(rules::BEGIN)
+}
+
+fn starting(desired: &Desired, observed: &Observed, wanted: u32) -> Waiting {
+    let answering = observed.reports.values().filter(|report| report.is_ok()).count();
+    Waiting::FirstMembers { answering, wanted, trouble: first_trouble(desired, observed) }
+}
+
+/// Finishes a bootstrap that an earlier release has started, in which the members create their own data directories.
+fn continue_without_seeds(desired: &Desired, observed: &Observed, first: u32) -> Plan {
     let ids: BTreeMap<u32, u64> =
         (0..first).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
-    let answering = observed.reports.values().filter(|report| report.is_ok()).count();
     Plan {
         config: Some(member_config::bootstrap_files(desired, &ids)),
         replicas: Some(first),
         protected_voters: first,
-        waiting: Some(Waiting::FirstMembers {
-            answering,
-            wanted: first,
-            trouble: first_trouble(desired, observed),
-        }),
-        ..Plan::default()
+        ..Plan::wait(starting(desired, observed, first))
     }
 }
 
-/// What was written down counts, then what runs, then what is wanted. None: nothing to start.
-fn first_members(desired: &Desired, observed: &Observed) -> Option<u32> {
-    let is_members =
-        |name: &&String| member_config::ordinal_of_file(&desired.identity, name).is_some();
-    let written = observed.config.as_ref().map(|files| {
-        let files = files.keys().filter(is_members);
-        u32::try_from(files.count()).unwrap_or(0)
-    });
-    let runs = observed.stateful_set.as_ref().map(|set| set.replicas);
-    [written, runs, Some(desired.size)]
-        .into_iter()
-        .flatten()
-        .find(|count| *count > 0)
-        .map(|count| count.min(MAX_SIZE))
+/// The number of first members, if an earlier release has already configured or started them.
+fn started_without_seeds(desired: &Desired, observed: &Observed) -> Option<u32> {
+    let files = observed.config.iter().flat_map(BTreeMap::keys);
+    let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
+    let configured = u32::try_from(files.count()).unwrap_or(MAX_SIZE);
+    let running = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    [configured, running].into_iter().find(|count| *count > 0).map(|count| count.min(MAX_SIZE))
 }

@@ -33,6 +33,7 @@ pub enum Damage {
     /// Its hash differs from that of a majority.
     Corrupt,
     /// It has started with its first configuration file on an empty disk.
+    #[deprecated = "never reported: members can no longer bootstrap a cluster"]
     BegunAgain,
 }
 
@@ -44,6 +45,7 @@ impl fmt::Display for Damage {
             Self::VolumeUnreachable => f.write_str("its volume is bound to a node that is no more"),
             Self::Said(words) => words.fmt(f),
             Self::Corrupt => f.write_str("its data differs from the others'"),
+            #[expect(deprecated)]
             Self::BegunAgain => f.write_str("it has begun an empty cluster of its own"),
         }
     }
@@ -63,14 +65,15 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     if observed.report_of(id).is_some() {
         return observed.corruption.is_of(id).then_some(Damage::Corrupt);
     }
-    if observed.second_cluster == Some(id) {
-        return Some(Damage::BegunAgain);
-    }
     let claim = observed.claims.get(&ordinal);
     let before = observed.recorded(id);
     let silent = |at_least| {
-        let since = before.and_then(|member| member.last_seen.as_ref());
-        since.is_some_and(|since| now.duration_since(since.0) >= at_least)
+        let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
+        // A first member has a seeded volume before it has ever answered.
+        let is_seeded = before.is_some_and(|it| it.volume.is_some() && it.version.is_none());
+        let since =
+            since.or(observed.pods.get(&ordinal).filter(|_| is_seeded).and_then(|it| it.created));
+        since.is_some_and(|since| now.duration_since(since) >= at_least)
     };
     let held = observed.pods.get(&ordinal).is_some_and(holds_its_volume);
     if claim.is_some_and(|claim| claim.terminating) && !held {

@@ -50,7 +50,7 @@ pub(super) fn follow(
         return end(unwanted);
     }
     let backups = observed.backups.as_ref().filter(|it| it.options.continuous.is_some())?;
-    let may_follow = observed.status.cluster_id.is_some() && !is_restoring;
+    let may_follow = observed.status.has_started() && !is_restoring;
     let made_from = backups.log.made_from.as_ref();
     match &backups.log.follower {
         None => (may_follow && made_from.is_some()).then_some(Task::Follow { pod }),

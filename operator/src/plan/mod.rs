@@ -22,7 +22,6 @@ pub(crate) mod effective;
 mod evacuate;
 mod fence;
 mod follow;
-mod founder;
 mod gate;
 mod grow;
 mod in_place;
@@ -43,6 +42,7 @@ mod restore;
 pub(crate) mod restore_request;
 mod rollout;
 mod rules;
+mod seed;
 mod shrink;
 mod space;
 mod startup_deadlock;
@@ -74,6 +74,7 @@ pub use question::Question;
 pub use restore::Restoring;
 pub(crate) use rollout::is_made_by_newer;
 pub use rules::rule_names;
+pub use seed::Seeding;
 pub(crate) use take_back::is_reverting;
 pub use task::{BackupReason, Task};
 pub(crate) use volumes::{are_growing, largest_volume};
@@ -106,6 +107,8 @@ pub struct Plan {
     pub on_hold: Option<Action>,
     /// What is to be done for the backup that the cluster begins with.
     pub restoring: Option<Restoring>,
+    /// The next step in the bootstrap of an empty cluster.
+    pub seeding: Option<Seeding>,
     /// Why the last attempt to restore has failed.
     pub restore_failure: Option<String>,
     /// The annotations that the advice in `waiting` asks the user to set.
@@ -127,9 +130,11 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if observed.restore.is_some() && restore_request::rejection(desired, observed, now).is_some() {
         return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
-    let plan = for_members(desired, observed, now);
-    let mut tasks = backups::tasks(desired, observed, &plan, now);
-    tasks.extend(founder::refresh_config(desired, observed, now));
+    let mut plan = for_members(desired, observed, now);
+    if !bootstrap::is_seeding(&plan, observed) {
+        plan.seeding = seed::clean_up(observed);
+    }
+    let tasks = backups::tasks(desired, observed, &plan, now);
     let keeps_template = effective::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
@@ -232,7 +237,8 @@ fn without_majority(desired: &Desired, observed: &Observed, now: Timestamp, why:
 fn unknown(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let happened = bootstrap::happened(observed);
     if desired.size > 0 && happened {
-        return recover::plan(desired, observed, now, why).by(rules::RECOVER);
+        let plan = recover::plan(desired, observed, now, why);
+        return bootstrap::first_start(plan, desired, observed).by(rules::RECOVER);
     }
     if desired.size > 0
         && let Some(plan) = take_over::plan(desired, observed)
@@ -248,7 +254,7 @@ fn unknown(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) ->
         return restore::plan(desired, observed, now).by(rules::BEGIN);
     }
     if desired.size > 0 || (!happened && observed.stateful_set.is_none()) {
-        return bootstrap::plan(desired, observed).by(rules::BEGIN);
+        return bootstrap::plan(desired, observed, now).by(rules::BEGIN);
     }
     let files = observed.config.as_ref().map_or(0, BTreeMap::len);
     let live = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);

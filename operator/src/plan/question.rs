@@ -104,12 +104,10 @@ fn before_adding(observed: &Observed) -> Vec<Option<Question>> {
     serving.map(question).collect()
 }
 
-/// A pod that does not run has nothing to lose, and a recovery goes on wherever it can. A second cluster costs the writes
-/// that it takes.
+/// A pod that does not run has nothing to lose, and a recovery goes on wherever it can.
 fn before_restart(ordinal: u32, why: Restart, observed: &Observed) -> Vec<Option<Question>> {
     let (pod, is_outdated) = (observed.pods.get(&ordinal), why.can_wait());
-    let is_needed =
-        matches!(why, Restart::ForceNewCluster | Restart::RecoveryOver | Restart::SecondCluster);
+    let is_needed = matches!(why, Restart::ForceNewCluster | Restart::RecoveryOver);
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     vec![

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::{
     Action, Cluster, Waiting, blocking_pod, crash_backoff, distrust, downgrade, evacuate, fence,
-    founder, grow, isolated_member, others, peers, recover, replace, rollout, shrink, space,
+    grow, isolated_member, others, peers, recover, replace, rollout, shrink, space,
     startup_deadlock, volumes,
 };
 use crate::{observe::Observed, validate::Desired};
@@ -28,12 +28,7 @@ type Unknown = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
 
 /// First repairs, then what was begun, then who has to be replaced, growth, shrinking, and last, when
 /// nobody joins or leaves any more, restarts of healthy members and room in their databases.
-const RULES: [(&str, Known, Option<Unknown>); 24] = [
-    (
-        "end a second cluster of the first member",
-        |cluster, _| act(founder::end_second_cluster(cluster)),
-        Some(|_, observed, _| founder::end_second_cluster_blindly(observed)),
-    ),
+const RULES: [(&str, Known, Option<Unknown>); 23] = [
     (
         "restart pods that their members cannot use",
         replace::refresh_pods,

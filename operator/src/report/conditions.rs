@@ -9,8 +9,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, others, whole_seconds};
 use crate::{
     api::{
-        BACKED_UP, CERTIFICATES_VALID, Defragmentation, JOINING, MOVED_OUT, PAUSED, Phase,
-        QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
+        BACKED_UP, BOOTSTRAPPING, CERTIFICATES_VALID, Defragmentation, JOINING, MOVED_OUT, PAUSED,
+        Phase, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
     },
     backup,
     etcd::MemberReport,
@@ -201,9 +201,10 @@ fn available(
         Membership::Unknown { .. } | Membership::NotAsked => {
             let reason = match observed.status.cluster_id {
                 Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => RESTORING,
+                Some(_) if is_first_start(observed, plan) => BOOTSTRAPPING,
                 Some(_) if resumes(observed, now) => RESUMING,
                 Some(_) => QUORUM_LOST,
-                None => "Bootstrapping",
+                None => BOOTSTRAPPING,
             };
             let message = match plan.waiting.as_ref() {
                 Some(waiting) => waiting.to_string(),
@@ -212,6 +213,13 @@ fn available(
             truth(AVAILABLE, false, reason, message)
         }
     }
+}
+
+/// Whether the members are starting for the first time, with no sign that their data is lost.
+fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
+    let is_lost =
+        matches!(plan.waiting, Some(Waiting::QuorumLost { .. } | Waiting::Recovering { .. }));
+    observed.status.cluster_id.is_none() || observed.status.awaits_first_members() && !is_lost
 }
 
 /// Back from size 0, whose time the condition keeps: nothing is lost before the pods had time to start.
@@ -298,7 +306,7 @@ fn degraded(
     if is_corrupt_somewhere(observed) {
         return truth(DEGRADED, true, "DataCorrupt", CORRUPT.to_owned());
     }
-    if observed.status.cluster_id.is_none() && !observed.membership.is_confirmed() {
+    if is_first_start(observed, plan) && !observed.membership.is_confirmed() {
         return begins(observed, plan, now);
     }
     let sick = gate.sick().count();
@@ -349,13 +357,15 @@ fn begins(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
         exit.is_some_and(|exit| LastWords::of(&exit.message).is_some())
     };
-    let late = |pod: &PodView| {
-        let age = pod.created.map(|created| now.duration_since(created));
-        age.is_some_and(|age| age >= STARTS_WITHIN)
+    let is_old = |created: Option<Timestamp>| {
+        created.is_some_and(|created| now.duration_since(created) >= STARTS_WITHIN)
     };
-    let mut pods = observed.pods.values();
-    let waiting = plan.waiting.as_ref();
-    match waiting.filter(|it| it.is_fault() || pods.any(|pod| late(pod) || lacks_something(pod))) {
+    let is_stuck = observed.pods.values().any(|pod| is_old(pod.created) || lacks_something(pod))
+        || observed.seeds.values().any(|seed| seed.failure.is_some())
+        // A seed pod that fails is replaced, so only its PVC shows how long the bootstrap has been trying.
+        || observed.status.cluster_id.is_none()
+            && observed.claims.values().any(|it| it.initial_members.is_some() && is_old(it.created));
+    match plan.waiting.as_ref().filter(|it| it.is_fault() || is_stuck) {
         Some(waiting) => waits(DEGRADED, true, waiting),
         None => {
             let message = "the first members are starting".to_owned();

@@ -48,6 +48,21 @@ pub(super) fn statuses(
         .collect()
 }
 
+/// The first members of a new cluster, before any of them has started. `volumes` are the PVCs that have a data directory.
+pub(super) fn seeded(
+    identity: &Identity,
+    count: u32,
+    volumes: &BTreeMap<u32, String>,
+) -> Vec<MemberStatus> {
+    let member = |ordinal| MemberStatus {
+        name: identity.member(ordinal),
+        id: format!("{:x}", identity.bootstrap_member_id(ordinal)),
+        volume: volumes.get(&ordinal).cloned(),
+        ..MemberStatus::default()
+    };
+    (0..count).map(member).collect()
+}
+
 fn member_status(
     desired: &Desired,
     observed: &Observed,

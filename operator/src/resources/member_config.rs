@@ -29,7 +29,8 @@ const STOPPED: &str = "strict-reconfig-check: stopped by its user";
 /// A comment, to etcd.
 const EARLIER_POD: &str = "# in place of pod";
 
-/// Files for the first members of a cluster that does not exist yet.
+/// Files with which the first members bootstrap the cluster themselves. The operator writes them only to finish a bootstrap
+/// that an earlier release has started.
 #[must_use]
 pub fn bootstrap_files(
     desired: &Desired,

@@ -15,6 +15,7 @@ pub mod member_config;
 pub mod network_policy;
 pub mod pod;
 pub mod rendering;
+pub(crate) mod seed_pod;
 pub mod services;
 pub mod stateful_set;
 pub mod tls;

@@ -8,7 +8,6 @@ mod effective;
 mod explain;
 mod external_members;
 mod fence;
-mod founder;
 mod guards;
 mod learner_copies;
 mod lost_on_the_way;
@@ -24,6 +23,7 @@ mod restart;
 mod restore;
 mod restore_request;
 mod rollout;
+mod second_cluster;
 mod sketch;
 mod space;
 mod surroundings;
@@ -43,13 +43,21 @@ fn check(text: &str, expected: &str) {
 
 #[test]
 fn a_new_cluster_starts_all_its_first_members_together() {
-    check("want 3 on 3.5.21", "3 pods, 3 configs new, nothing to do; waits: FirstMembersStarting");
+    let (desired, observed) = read("want 3 on 3.5.21");
+    let plan = plan(&desired, &observed, NOW);
+    assert_eq!(
+        plan.seeding,
+        Some(operator::plan::Seeding::Create { members: 3, ordinals: vec![0, 1, 2] })
+    );
+    assert_eq!((plan.config, plan.replicas), (None, None));
 }
 
 #[test]
 fn a_size_changed_before_the_cluster_has_formed_waits_until_it_has() {
     let (mut desired, mut observed) = read("want 3 on 3.5.21");
-    observed.config = plan(&desired, &observed, NOW).config;
+    // As an earlier release has left it.
+    let ids = (0..3).map(|it| (it, desired.identity.bootstrap_member_id(it))).collect();
+    observed.config = Some(operator::resources::member_config::bootstrap_files(&desired, &ids));
     desired.size = 5;
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),

@@ -8,7 +8,8 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     etcd::{Member, MemberReport},
     observe::{ClaimView, Membership, Observed, PodView, StatefulSetView},
-    plan::{Action, Plan, audit::audit, plan},
+    plan::{Action, Plan, Seeding, audit::audit, plan},
+    resources::member_config,
     validate::Desired,
 };
 use proptest::{collection::vec, prelude::*};
@@ -224,6 +225,10 @@ impl World {
     }
 
     fn declare(&mut self, plan: &Plan) {
+        if let Some(Seeding::Create { members, .. }) = plan.seeding {
+            let ids = (0..members).map(|it| (it, u64::from(it) + 0x10)).collect();
+            self.config = Some(member_config::files(&self.desired, &ids, &(0..members).collect()));
+        }
         if let Some(config) = &plan.config {
             self.config = Some(config.clone());
         }

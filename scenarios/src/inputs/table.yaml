@@ -269,16 +269,6 @@ actions:
 # Prefixes that lead to the planner rules and actions which random operations reach less than once in 500 seeds. One seed in
 # ten begins with one of them. A test runs each, and checks that it reaches what it names.
 prefixes:
-  - reaches: end a second cluster of the first member
-    spec: {size: 1}
-    lines:
-      - wait 100ms
-      - leave old files with any member for 5m
-      - wait 3s
-      - "patch the spec with {size: 3}"
-      - wait 20s
-      - force-delete the volume claim of member 0
-      - wait 1m
   - reaches: end a wait of new members for each other
     spec: {size: 5, version: "3.5.21"}
     lines: [wait 800ms, pause member 3 for 6s, pause member 4 for 6s, wait 15s]

@@ -4,6 +4,7 @@
 
 mod backups;
 mod backups_held_up;
+mod bootstrap;
 mod certificates;
 mod encrypted;
 mod expired;

@@ -1,0 +1,128 @@
+//! Bootstrap: seed pods create the data directories, and members can never do so.
+
+use std::time::Duration;
+
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
+};
+use kube::{ResourceExt, api::DeleteParams};
+use serde_json::json;
+use simulator::determinism::simulate;
+use tokio::time::sleep;
+
+use crate::one_cluster::Stage;
+
+const MISSING_IMAGE: &str = "registry.example.org/missing:1";
+
+async fn pod_names(stage: &Stage) -> Vec<String> {
+    stage.all::<Pod>().await.iter().map(ResourceExt::name_any).collect()
+}
+
+async fn until_degraded_by(stage: &Stage, words: &str) {
+    let is_told = async || {
+        let (status, _, message) = stage.condition("Degraded").await;
+        status == "True" && message.contains(words)
+    };
+    stage.until(words, is_told).await;
+}
+
+#[test]
+fn the_cluster_id_is_recorded_before_any_member_exists_and_no_file_says_new() {
+    for size in [1, 3] {
+        simulate(1, async |simulation| {
+            let stage = Stage::set(&simulation).await;
+            stage.create(size).await;
+            while stage.status().await["phase"] != "Running" {
+                let has_members = !stage.all::<StatefulSet>().await.is_empty();
+                let status = stage.status().await;
+                assert!(!has_members || status["clusterID"].is_string(), "{status}");
+                assert!(!status.to_string().contains("QuorumLost"), "{status}");
+                let files = json!(stage.all::<ConfigMap>().await).to_string();
+                assert!(!files.contains("initial-cluster-state: new"), "{files}");
+                sleep(Duration::from_millis(10)).await;
+            }
+            let members: Vec<String> = (0..size).map(|it| format!("demo-{it}")).collect();
+            assert_eq!(pod_names(&stage).await, members);
+        })
+        .expect("the simulation ends");
+    }
+}
+
+#[test]
+fn an_image_without_etcdutl_bootstraps() {
+    simulate(2, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let image = "registry.k8s.io/etcd:v3.5.21";
+        stage.create_with(json!({"size": 3, "version": "3.5.21", "image": image})).await;
+        stage.until_settled(3).await;
+        stage.put(0, "key", "value").await;
+        assert_eq!(stage.get(2, "key").await.as_deref(), Some("value"));
+    })
+    .expect("the simulation ends");
+}
+
+#[test]
+fn a_wrong_image_is_reported_and_can_be_corrected_together_with_the_size() {
+    simulate(3, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create_with(json!({"size": 3, "version": "3.5.21", "image": MISSING_IMAGE})).await;
+        until_degraded_by(&stage, "demo-0-seed: ").await;
+        assert!(stage.status().await["clusterID"].is_null());
+        stage.edit(json!({"size": 1, "image": null})).await;
+        stage.until_settled(1).await;
+        stage.until("one pod", async || pod_names(&stage).await == ["demo-0"]).await;
+    })
+    .expect("the simulation ends");
+}
+
+#[test]
+fn a_pvc_that_is_deleted_during_seeding_is_seeded_again() {
+    simulate(4, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create_with(json!({"size": 1, "version": "3.5.21", "image": MISSING_IMAGE})).await;
+        until_degraded_by(&stage, "demo-0-seed: ").await;
+        let claims = stage.objects::<PersistentVolumeClaim>();
+        let name = stage.claim_of(0).await;
+        let old = claims.get(&name).await.expect("a PVC").uid();
+        claims.delete(&name, &DeleteParams::default()).await.expect("it is deleted");
+        stage.edit(json!({"image": null})).await;
+        stage.until_settled(1).await;
+        assert_ne!(claims.get(&name).await.expect("a PVC").uid(), old);
+    })
+    .expect("the simulation ends");
+}
+
+#[test]
+fn scaling_to_zero_during_seeding_deletes_the_seed_pods() {
+    simulate(5, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create_with(json!({"size": 3, "version": "3.5.21", "image": MISSING_IMAGE})).await;
+        stage.until("three seeds", async || pod_names(&stage).await.len() == 3).await;
+        stage.scale(0).await;
+        stage.until("no pods", async || pod_names(&stage).await.is_empty()).await;
+        stage.edit(json!({"size": 3, "image": null})).await;
+        stage.until_settled(3).await;
+    })
+    .expect("the simulation ends");
+}
+
+#[test]
+fn required_anti_affinity_holds_and_a_majority_starts_without_the_rest() {
+    simulate(6, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let term = json!({
+            "topologyKey": "kubernetes.io/hostname",
+            "labelSelector": {"matchLabels": {"app.kubernetes.io/instance": "demo"}},
+        });
+        let affinity =
+            json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+        // The simulated cluster has three nodes.
+        let template = json!({"affinity": affinity});
+        stage.create_with(json!({"size": 5, "version": "3.5.21", "podTemplate": template})).await;
+        stage.until("three members", async || stage.status().await["readyReplicas"] == 3).await;
+        stage.put(0, "key", "value").await;
+        until_degraded_by(&stage, "Unschedulable").await;
+    })
+    .expect("the simulation ends");
+}
