@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use sha1::{Digest, Sha1};
 
 use crate::api::EtcdCluster;
+pub use crate::mounts::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
 /// Port for clients.
 pub const CLIENT_PORT: u16 = 2379;
@@ -22,14 +23,6 @@ pub const PEER_PORT: u16 = 2380;
 pub const SECURE_PEER_PORT: u16 = 2382;
 /// Port for probes and metrics, never encrypted, never blocked by a stuck gRPC server.
 pub const METRICS_PORT: u16 = 2381;
-/// Where the member's volume is mounted.
-pub const DATA_MOUNT: &str = "/var/lib/etcd";
-/// Where the members' configuration files are mounted.
-pub const CONFIG_MOUNT: &str = "/etc/etcd";
-/// Where the members' certificate is mounted.
-pub const TLS_MOUNT: &str = "/etc/etcd-tls";
-/// Where those whom members trust are mounted.
-pub const AUTHORITIES_MOUNT: &str = "/etc/etcd-authorities";
 
 /// DNS domain of a Kubernetes cluster, unless its administrator has chosen another.
 pub const DEFAULT_DOMAIN: &str = "cluster.local";

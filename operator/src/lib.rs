@@ -37,6 +37,7 @@ mod legacy;
 pub mod memory;
 pub mod metrics;
 pub mod moment;
+mod mounts;
 mod object;
 pub mod observe;
 pub mod own_pod;

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Map, Value, json};
 
 use super::{PodTemplate, kubernetes::refusal};
-use crate::identity::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
+use crate::mounts::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
 /// The container of the member.
 const CONTAINER: &str = "etcd";
