@@ -16,6 +16,8 @@ use crate::{
     api::EtcdCluster, identity::Identity, plan::Action, report::Transition, validate::Desired,
 };
 
+const PUBLISH_ATTEMPTS: usize = 5;
+
 /// An action that was done.
 pub(super) async fn done(
     context: &Context,
@@ -155,9 +157,15 @@ async fn publish(
         action: "Reconcile".to_owned(),
         secondary,
     };
-    if let Err(error) = context.events.publish(&event, &about).await {
-        debug!(%error, "event not recorded");
+    // The recorder names an event after the current time, so two events within one clock tick collide.
+    for _ in 0..PUBLISH_ATTEMPTS {
+        match context.events.publish(&event, &about).await {
+            Ok(()) => return,
+            Err(kube::Error::Api(answer)) if answer.reason == "AlreadyExists" => {}
+            Err(error) => return debug!(%error, "event not recorded"),
+        }
     }
+    debug!("event not recorded: its name was taken at each attempt");
 }
 
 #[cfg(test)]
