@@ -188,7 +188,11 @@ fn every_cluster_is_looked_after_when_the_operator_starts() {
 fn a_silent_member_costs_few_writes() {
     simulate(1, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        stage.three().await;
+        stage.sim.world.start_operator(Options::default()).map(std::mem::forget).unwrap();
+        stage.create("demo", 0).await;
+        // With the quota of a large volume, the liveness probe tolerates more silence than this test lasts.
+        stage.edit(serde_json::json!({"size": 3, "storage": {"size": "100Gi"}})).await;
+        stage.until_ready(3).await;
         let follower = stage.member("Follower").await;
         stage.sim.world.net().pause(stage.pod(&follower));
         sleep(Duration::from_secs(60)).await;
