@@ -18,7 +18,7 @@ use operator::{
 use crate::{Failed, Session, asking};
 
 /// How long a restore waits for the operator's verdict by default. The operator backs up the current data first.
-pub const DEFAULT_TIMEOUT: Duration = Duration::from_mins(10);
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The target that stands for the highest revision in the backup store.
 const LATEST: &str = "@latest";

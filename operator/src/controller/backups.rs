@@ -172,12 +172,7 @@ async fn reconcile(backup: Arc<EtcdBackup>, context: Arc<Context>) -> Result<Req
     let mut backup = backup;
     if step.status.phase.is_final() && !backup.status.as_ref().is_some_and(|it| it.phase.is_final())
     {
-        // Before its end is written down: whoever comes after a crash does this again.
-        context.tidy(&backup, &step.pruned).await?;
-        context.end_turn(&backup);
-        if step.status.phase == BackupPhase::Completed {
-            backup = context.note_time(backup, &step.status).await?;
-        }
+        backup = context.finish(backup, &step).await?;
     }
     let is_written = backup.status.as_ref() == Some(&step.status);
     if !is_written && !context.write(&backup, &step.status).await? {
@@ -426,6 +421,20 @@ impl Context {
                 Box::pin(self.write(backup, &status)).await
             }
             written => written.map(|_| true).map_err(failed_to("write the status of the backup")),
+        }
+    }
+
+    /// Runs before the final phase is written, so that it is repeated if the operator crashes in between.
+    async fn finish(
+        &self,
+        backup: Arc<EtcdBackup>,
+        step: &backup::Step,
+    ) -> Result<Arc<EtcdBackup>, Failed> {
+        self.tidy(&backup, &step.pruned).await?;
+        self.end_turn(&backup);
+        match step.status.phase {
+            BackupPhase::Completed => self.note_time(backup, &step.status).await,
+            _ => Ok(backup),
         }
     }
 

@@ -53,21 +53,7 @@ pub(super) const DOOMED: &str = "its volume claim was deleted, and its data goes
 /// What to do while nobody answers for a majority of a cluster that had one.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
-    let begun = begun(desired, observed);
-    if let Some((ordinal, _)) = begun.filter(|_| has_lost_its_survivor(desired, observed, now)) {
-        // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
-        if desired.recovery_token == right_word(&observed.status) {
-            let member = desired.identity.member(ordinal);
-            let trouble = Some(observed.silence(ordinal));
-            return Plan::wait(Waiting::Recovering { member, trouble });
-        }
-    } else if let Some((ordinal, id)) = begun {
-        let earlier = earlier_pod(observed);
-        let mut plan = start_alone(desired, observed, ordinal, id, earlier);
-        plan.replicas = Some(replicas.max(ordinal + 1));
-        plan.action = set_aside(desired, observed, ordinal)
-            .or_else(|| restart_to_force(observed, ordinal, id, earlier, now))
-            .or_else(|| dismiss(observed, ordinal));
+    if let Some(plan) = under_way(desired, observed, now) {
         return plan;
     }
     let loss = Loss::of(desired, observed, now);
@@ -120,6 +106,26 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
         config: (!config.is_empty()).then_some(config),
         ..Plan::default()
     }
+}
+
+/// Stage 2 of a recovery that has begun. None if there is none, or if it has failed and its approval is used up.
+fn under_way(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
+    let (ordinal, id) = begun(desired, observed)?;
+    if has_lost_its_survivor(desired, observed, now) {
+        // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
+        return (desired.recovery_token == right_word(&observed.status)).then(|| {
+            let member = desired.identity.member(ordinal);
+            Plan::wait(Waiting::Recovering { member, trouble: Some(observed.silence(ordinal)) })
+        });
+    }
+    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let earlier = earlier_pod(observed);
+    let mut plan = start_alone(desired, observed, ordinal, id, earlier);
+    plan.replicas = Some(replicas.max(ordinal + 1));
+    plan.action = set_aside(desired, observed, ordinal)
+        .or_else(|| restart_to_force(observed, ordinal, id, earlier, now))
+        .or_else(|| dismiss(observed, ordinal));
+    Some(plan)
 }
 
 /// Whether the member that an approved recovery starts from has lost its data, so that the recovery can never finish.
