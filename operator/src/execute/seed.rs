@@ -9,6 +9,7 @@ use crate::{
     observe::Observed,
     plan::Seeding,
     resources::{
+        pod::wake_up,
         seed_pod::{INITIAL_MEMBERS, initial_members_patch, seed_pod, seed_pod_name},
         stateful_set::own_claim,
     },
@@ -31,6 +32,12 @@ impl Executor<'_> {
                     }
                 }
                 Ok(())
+            }
+            Seeding::Resync { ordinal } => {
+                let Some(seed) = observed.seeds.get(ordinal) else { return Ok(()) };
+                let name = seed_pod_name(&self.desired.identity, *ordinal);
+                let change = wake_up(&seed.pod.uid, &seed.pod.revision);
+                self.patch::<Pod>(name, change, "the seed pod").await.map(drop)
             }
             Seeding::Delete { pods } => {
                 let deletions = pods.iter().map(|(ordinal, uid)| self.delete_seed(*ordinal, uid));

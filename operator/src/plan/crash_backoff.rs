@@ -39,16 +39,24 @@ pub(super) fn release(desired: &Desired, observed: &Observed, now: Timestamp) ->
 /// when the pod changes.
 pub(super) fn wake(observed: &Observed, now: Timestamp) -> Option<Action> {
     let mut pods = observed.pods.iter();
-    let (ordinal, pod) = pods.find(|(ordinal, pod)| {
-        let claim = observed.claims.get(*ordinal);
-        let age = pod.created.map(|created| now.duration_since(created));
-        let is_stuck = pod.node.is_some() && pod.ip.is_none() && !pod.running && !pod.terminating;
-        is_stuck
-            && !pod.resynced
-            && claim.is_some_and(|claim| claim.bound && !claim.terminating)
-            && age.is_some_and(|age| age >= LOOKED_TOO_EARLY)
-    })?;
+    let (ordinal, pod) = pods.find(|(ordinal, pod)| needs_resync(observed, **ordinal, pod, now))?;
     Some(Action::WakeKubelet { ordinal: *ordinal, uid: pod.uid.clone() })
+}
+
+/// Whether the kubelet may be backing off from a pod whose PVC, the one of this ordinal, is bound by now.
+pub(super) fn needs_resync(
+    observed: &Observed,
+    ordinal: u32,
+    pod: &PodView,
+    now: Timestamp,
+) -> bool {
+    let claim = observed.claims.get(&ordinal);
+    let age = pod.created.map(|created| now.duration_since(created));
+    let is_stuck = pod.node.is_some() && pod.ip.is_none() && !pod.running && !pod.terminating;
+    is_stuck
+        && !pod.resynced
+        && claim.is_some_and(|claim| claim.bound && !claim.terminating)
+        && age.is_some_and(|age| age >= LOOKED_TOO_EARLY)
 }
 
 /// The kubelet says so only when it looks again, 10 s later or more; but it starts what it does not

@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, fmt};
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Plan, Waiting, quorum};
+use super::{Plan, Waiting, crash_backoff::needs_resync, quorum};
 use crate::{
     api::MAX_SIZE,
     observe::{Observed, SeedView},
@@ -36,6 +36,11 @@ pub enum Seeding {
         /// The ordinals that have no seed pod.
         ordinals: Vec<u32>,
     },
+    /// Annotate a seed pod, so that the kubelet notices that its PVC is bound.
+    Resync {
+        /// Its ordinal.
+        ordinal: u32,
+    },
     /// Record the cluster in its status.
     Record {
         /// Number of first members.
@@ -56,6 +61,7 @@ impl fmt::Display for Seeding {
             Self::Create { members, .. } => {
                 write!(f, "create the PVCs and seed pods of {members} first members")
             }
+            Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
             Self::Record { .. } => f.write_str("record the cluster ID and the first members"),
             Self::Delete { pods } => write!(f, "delete {} seed pods", pods.len()),
         }
@@ -96,7 +102,16 @@ impl FirstMembers<'_> {
     fn next_step(&self) -> Option<Seeding> {
         let seeds = self.observed.seeds.iter();
         let useless = seeds.filter(|(ordinal, seed)| self.is_useless(**ordinal, seed));
-        self.record().or_else(|| delete(useless)).or_else(|| self.create())
+        self.record()
+            .or_else(|| delete(useless))
+            .or_else(|| self.resync())
+            .or_else(|| self.create())
+    }
+
+    fn resync(&self) -> Option<Seeding> {
+        let mut seeds = self.observed.seeds.iter();
+        let stuck = seeds.find(|(it, seed)| needs_resync(self.observed, **it, &seed.pod, self.now));
+        stuck.map(|(ordinal, _)| Seeding::Resync { ordinal: *ordinal })
     }
 
     fn record(&self) -> Option<Seeding> {
