@@ -66,6 +66,7 @@ static BUILT_IN: &[(&str, &str)] = built_in![
     "deleted-during-an-election",
     "deleted-while-volumes-grow",
     "disk-is-full",
+    "downgrade-without-quorum",
     "edited-by-hand",
     "edited-on-a-closed-node",
     "every-fault",

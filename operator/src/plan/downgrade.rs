@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     observe::Observed,
-    validate::{Desired, downgraded},
+    validate::{Desired, downgraded, release},
 };
 
 /// Asks etcd for it once all members are well, and takes it back when another version is wanted again.
@@ -54,16 +54,18 @@ pub(super) fn prepare(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     })
 }
 
-/// Whether members may be restarted for the earlier release: all databases are ready. Once that was so and the
-/// template says it, a member that is silent is one that is being restarted.
+/// Whether members may be restarted for the earlier release: all databases are ready. Once the pod template has that release,
+/// a silent member is one that is being restarted. With one or two members, that also takes the quorum away.
 pub(crate) fn is_prepared(desired: &Desired, observed: &Observed) -> bool {
-    let (Some(downgrade), Some(members)) = (&desired.downgrade, observed.membership.members())
-    else {
+    let Some(downgrade) = &desired.downgrade else {
         return false;
     };
-    let set = observed.stateful_set.as_ref();
-    let template = set.and_then(|set| set.template.as_ref());
-    let has_begun = template == Some(&downgraded(desired.clone()).template_hash);
-    let all_answer = members.iter().all(|it| observed.report_of(it.id).is_some());
+    let has_begun = observed.stateful_set.as_ref().is_some_and(|set| {
+        set.image.as_deref().and_then(release) == Some(downgrade.to)
+            || set.template.as_ref() == Some(&downgraded(desired.clone()).template_hash)
+    });
+    let members = observed.membership.members();
+    let all_answer =
+        members.is_some_and(|all| all.iter().all(|it| observed.report_of(it.id).is_some()));
     (has_begun || all_answer) && unprepared(observed, downgrade.to).is_none()
 }
