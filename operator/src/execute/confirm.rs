@@ -161,7 +161,7 @@ impl Executor<'_> {
         }
         let claim = observed.claims.get(&ordinal).map(|claim| claim.uid.clone());
         let (name, pod) = (identity.member(ordinal), observed.pods.get(&ordinal));
-        let revision = pod.filter(|_| matches!(damage, Damage::Said(_)));
+        let revision = pod.filter(|_| matches!(damage, Damage::Said(_) | Damage::NewerFormat));
         let revision = revision.map(|pod| pod.revision.as_str());
         let uid = pod.map(|pod| pod.uid.clone());
         if !self.is_still::<Pod>(&name, uid, revision).await {

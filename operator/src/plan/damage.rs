@@ -11,8 +11,11 @@ use std::fmt;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
+    etcd::MemberReport,
     last_words::LastWords,
     observe::{ClaimView, Home, Observed, PodView},
+    validate::release,
+    version::EtcdVersion,
 };
 
 /// How long a volume that no node can mount is waited for: a node may be replaced under its name.
@@ -32,6 +35,8 @@ pub enum Damage {
     Said(LastWords),
     /// Its hash differs from that of a majority.
     Corrupt,
+    /// Its volume was rolled back to before a downgrade, so that its etcd release cannot read it.
+    NewerFormat,
     /// It has started with its first configuration file on an empty disk.
     #[deprecated = "never reported: members can no longer bootstrap a cluster"]
     BegunAgain,
@@ -45,6 +50,9 @@ impl fmt::Display for Damage {
             Self::VolumeUnreachable => f.write_str("its volume is bound to a node that is no more"),
             Self::Said(words) => words.fmt(f),
             Self::Corrupt => f.write_str("its data differs from the others'"),
+            Self::NewerFormat => {
+                f.write_str("its data is from a later etcd release than the cluster runs")
+            }
             #[expect(deprecated)]
             Self::BegunAgain => f.write_str("it has begun an empty cluster of its own"),
         }
@@ -93,8 +101,22 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     }
     // Once may be a disk that was mounted late; then the next start finds its data.
     let again = pod.restarts > 0 || loops(pod);
-    let words = words(pod).filter(|words| again && words.tell_of_a_loss());
-    words.map(Damage::Said)
+    match words(pod).filter(|_| again)? {
+        LastWords::LeftBehind => has_cluster_release(observed, pod).then_some(Damage::NewerFormat),
+        words => words.tell_of_a_loss().then_some(Damage::Said(words)),
+    }
+}
+
+/// Whether a majority answers, and no member runs a later minor release than this pod. If etcd in the pod calls itself too old,
+/// it is then too old only for its own data.
+fn has_cluster_release(observed: &Observed, pod: &PodView) -> bool {
+    let Some(own) = pod.image.as_deref().and_then(release) else {
+        return false;
+    };
+    let is_not_later = |it: &MemberReport| {
+        it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))
+    };
+    observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
 /// Kubernetes deletes a claim only when the last pod that was given to a node with it is gone. Until

@@ -11,6 +11,7 @@ mod fence;
 mod guards;
 mod learner_copies;
 mod lost_on_the_way;
+mod newer_format;
 mod others;
 mod peers;
 mod properties;

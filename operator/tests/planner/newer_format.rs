@@ -1,0 +1,31 @@
+//! A member that exits because its etcd release is too old for its data.
+
+use operator::plan::{Action, Damage, Removal, plan};
+
+use super::sketch::{NOW, read};
+
+/// The plan for demo-2 on 3.5.21, while the other members run this release.
+fn removal_beside(others: &str) -> Option<Removal> {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 voter down says no-data",
+    );
+    let pod = observed.pods.get_mut(&2).expect("a pod");
+    pod.image = Some("registry.example.org/etcd:v3.5.21".to_owned());
+    pod.last_exit.as_mut().expect("an exit").message =
+        "invalid downgrade; server version is lower than determined cluster version".to_owned();
+    observed.reports.values_mut().flatten().for_each(|it| it.version = others.to_owned());
+    match plan(&desired, &observed, NOW).action {
+        Some(Action::RemoveMember { why, .. }) => Some(why),
+        _ => None,
+    }
+}
+
+#[test]
+fn it_is_replaced_if_the_cluster_runs_its_release() {
+    assert_eq!(removal_beside("3.5.26"), Some(Removal::DataLost(Damage::NewerFormat)));
+}
+
+#[test]
+fn it_keeps_its_data_if_the_cluster_runs_a_later_release() {
+    assert_eq!(removal_beside("3.6.17"), None);
+}
