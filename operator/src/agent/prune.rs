@@ -113,6 +113,8 @@ async fn outdated(
     let kept = &kept_of(&backups) | &kept_of(&complete);
     backups.retain(|it| !kept.contains(&it.manifest.time));
     backups.retain(|it| job.spare.as_ref() != Some(&it.manifest.name));
+    // A backup that finishes after a later one must not report success for a snapshot that it has just deleted.
+    backups.retain(|it| it.manifest.name != job.name);
     backups.sort_by_key(|it| it.manifest.time);
     Ok((backups, unfinished(&files, job.time)))
 }
@@ -223,6 +225,11 @@ mod tests {
         let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
         let gone: Vec<_> = gone.iter().map(|it| it.manifest.name.as_str()).collect();
         assert_eq!(gone, ["20", "40"]);
+
+        // A backup that was made late does not prune itself.
+        let late = BackupJob { name: "20".to_owned(), ..job.clone() };
+        let (gone, _) = outdated(&store, &late, &rule).await.expect("it is told");
+        assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
 
         // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
         let snapshot = folder.join("20261220T020000Z-20-x.db");

@@ -442,10 +442,10 @@ impl Context {
     /// store, or they have failed and a later one has come to its end.
     async fn tidy(&self, backup: &EtcdBackup, pruned: &[String]) -> Result<(), Failed> {
         let namespace = backup.namespace().unwrap_or_default();
-        let is_older = |other: &EtcdBackup| {
-            let same = other.spec.cluster_ref == backup.spec.cluster_ref;
-            same && other.namespace() == backup.namespace()
-                && other.creation_timestamp() < backup.creation_timestamp()
+        let is_sibling = |other: &EtcdBackup| {
+            other.spec.cluster_ref == backup.spec.cluster_ref
+                && other.namespace() == backup.namespace()
+                && other.uid() != backup.uid()
         };
         let stands_for_nothing = |other: &EtcdBackup| {
             let phase = other.status.as_ref().map(|it| it.phase);
@@ -455,11 +455,13 @@ impl Context {
                 let cluster = self.clusters.get(&cluster);
                 cluster.is_some_and(|it| backup::is_of_before(other, &it, None))
             };
-            pruned.contains(&other.name_any()) || (phase == Some(BackupPhase::Failed) && !is_copy())
+            let is_older = other.creation_timestamp() < backup.creation_timestamp();
+            pruned.contains(&other.name_any())
+                || (phase == Some(BackupPhase::Failed) && is_older && !is_copy())
         };
         let known = self.backups.state();
         let gone = known.iter().filter(|it| it.annotations().contains_key(SCHEDULED));
-        for other in gone.filter(|it| is_older(it) && stands_for_nothing(it)) {
+        for other in gone.filter(|it| is_sibling(it) && stands_for_nothing(it)) {
             self.discard(other).await?;
         }
         Ok(())
