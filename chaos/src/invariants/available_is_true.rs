@@ -40,7 +40,10 @@ impl Invariant for AvailableIsTrue {
         let voters = voters.map_or(0, |(_, voters)| *voters);
         let answer = look.members().filter(|member| !member.learner).count();
         let claims = resource.condition("Available") == Some(true);
-        let lost = voters > 0 && answer < voters / 2 + 1;
+        // A member that has just started may lead before it serves clients.
+        let is_silent = |id| id != 0 && look.members().all(|member| member.id != id);
+        let silent_leader = usize::from(look.members().any(|member| is_silent(member.leader)));
+        let lost = voters > 0 && answer + silent_leader < voters / 2 + 1;
         if !claims || !lost || look.hindered || resource.deleting {
             self.claim.end();
             return None;
@@ -98,6 +101,14 @@ mod tests {
         let mut rule = AvailableIsTrue::default();
         for (at, running) in [(1, &[1][..]), (15, &[1, 2]), (30, &[1])] {
             assert_eq!(rule.judge(&claims(at, running)), None);
+        }
+    }
+
+    #[test]
+    fn a_leader_that_serves_no_clients_counts_for_the_quorum() {
+        let mut rule = AvailableIsTrue::default();
+        for at in [1, 30] {
+            assert_eq!(rule.judge(&claims(at, &[2])), None);
         }
     }
 }
