@@ -62,7 +62,7 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, create, patch, delete] # created for backups; of members only as a dry run: what Kubernetes refuses is told
+    verbs: [get, list, watch, create, patch, delete] # created for backups and to seed volumes; of members only as a dry run: what Kubernetes refuses is told
   - apiGroups: [""]
     resources: [pods/eviction] # a restart asks the disruption budget, as a drain does
     verbs: [create]

@@ -136,8 +136,8 @@ impl<'a> Decisions<'a> {
             replicas: plan.replicas.map(|count| u8::try_from(count).unwrap_or(u8::MAX)),
             files: plan.config.as_ref().map(|files| self.terms.read_files(files)),
             act: plan.action.as_ref().map(act),
-            seeds: match plan.seeding {
-                Some(Seeding::Create { members, .. }) => u8::try_from(members).ok(),
+            seeds: match &plan.seeding {
+                Some(Seeding::Create { cluster, .. }) => u8::try_from(cluster.members).ok(),
                 _ => None,
             },
             records,

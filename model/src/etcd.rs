@@ -62,8 +62,7 @@ impl World {
         }
     }
 
-    /// The first members begin once a majority of them runs; those that do not are voters all the
-    /// same.
+    /// Members whose files say `new` form the cluster once a majority of them runs; those that do not are voters all the same.
     fn form(&mut self) {
         let founders = || slots().filter(|slot| self.kube.slots[*slot].file == File::New);
         let running = founders().filter(|slot| self.runs(*slot)).count();

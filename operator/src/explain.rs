@@ -257,7 +257,8 @@ fn in_words(report: &MemberReport) -> String {
 
 fn pod(observed: &Observed, ordinal: u32) -> String {
     let Some(pod) = observed.pods.get(&ordinal) else {
-        return "none".to_owned();
+        let is_seeding = observed.seeds.contains_key(&ordinal);
+        return if is_seeding { "a seed pod" } else { "none" }.to_owned();
     };
     let state = match (pod.terminating, pod.running, &pod.trouble) {
         (true, ..) => "being deleted".to_owned(),

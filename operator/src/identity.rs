@@ -317,7 +317,7 @@ impl Identity {
         self.member_id(ordinal, &self.uid)
     }
 
-    fn member_id(&self, ordinal: u32, token: &str) -> u64 {
+    pub(crate) fn member_id(&self, ordinal: u32, token: &str) -> u64 {
         let mut hash = Sha1::new();
         hash.update(self.peer_url(ordinal));
         hash.update(token);
@@ -390,7 +390,7 @@ pub fn data_dir(member_id: u64) -> String {
     format!("{DATA_MOUNT}/{member_id:016x}")
 }
 
-fn cluster_id(mut members: Vec<u64>) -> u64 {
+pub(crate) fn cluster_id(mut members: Vec<u64>) -> u64 {
     members.sort_unstable();
     let mut hash = Sha1::new();
     for id in members {

@@ -64,12 +64,12 @@ pub fn status(
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
     let seeded = match &plan.seeding {
-        Some(Seeding::Record { members, volumes }) => Some((*members, volumes)),
+        Some(Seeding::Record { cluster, volumes }) => Some((cluster, volumes)),
         _ => None,
     };
     let cluster_id = successor(desired, observed)
         .or_else(|| others::joined(observed, plan).map(|it| it.id))
-        .or_else(|| seeded.map(|(members, _)| desired.identity.bootstrap_cluster_id(members)))
+        .or_else(|| seeded.map(|(cluster, _)| cluster.id(&desired.identity)))
         .map(|id| format!("{id:x}"))
         .or_else(|| cluster_id(observed));
     EtcdClusterStatus {
@@ -93,7 +93,9 @@ pub fn status(
         selector: Some(selector.join(",")),
         members: match (others::joined(observed, plan), seeded) {
             (Some(host), _) => others::members(desired, host),
-            (None, Some((count, volumes))) => members::seeded(&desired.identity, count, volumes),
+            (None, Some((cluster, volumes))) => {
+                members::seeded(&desired.identity, cluster, volumes)
+            }
             (None, None) => members::statuses(desired, observed, &gate, now),
         },
         guest: others::is_guest(desired, observed, plan),

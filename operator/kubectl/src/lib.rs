@@ -163,7 +163,11 @@ impl Session {
         let uid = cluster.uid().unwrap_or_default();
         let members = ListParams::default().labels(&format!("{CLUSTER_UID}={uid},{MEMBERS}"));
         let found = self.api::<Pod>().list(&members).await;
-        Ok(found.map_err(asking(format!("list the pods of {}", cluster.name_any())))?.items)
+        let mut pods =
+            found.map_err(asking(format!("list the pods of {}", cluster.name_any())))?.items;
+        // Seed pods have the members' labels.
+        pods.retain(|pod| !pod.name_any().ends_with("-seed"));
+        Ok(pods)
     }
 }
 

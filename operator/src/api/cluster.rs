@@ -197,7 +197,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
 }
 
 impl EtcdCluster {
-    /// Whether etcd has founded the cluster.
+    /// Whether the status has recorded a cluster ID.
     pub(crate) fn has_begun(&self) -> bool {
         let status = self.status.as_ref();
         status.is_some_and(|status| status.cluster_id.is_some())

@@ -7,7 +7,7 @@
 use std::{ops::ControlFlow, time::Duration};
 
 use tokio::time::Instant;
-use tracing::{debug, error};
+use tracing::{debug, error, warn};
 
 use super::{
     ReconcileFailed, announce,
@@ -134,7 +134,13 @@ impl Reconcile<'_> {
             return Ok(Outcome::Nothing);
         }
         if let Some(step) = &plan.seeding {
-            executor.seed(step, observed).await?;
+            match executor.seed(step, observed).await {
+                // A seed pod that is left over must not hold up the members.
+                Err(failed) if observed.status.cluster_id.is_some() => {
+                    warn!(%failed, "seed pod left")
+                }
+                done => done?,
+            }
         }
         // What Kubernetes refuses may be for the very member that is to leave.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));

@@ -18,11 +18,11 @@ use crate::{
     identity::{DRILL_ANNOTATION, Identity},
     observe::{
         Backups, DrillCluster, LiveObjects, Objects, Observed, Others, Restores, Stores,
-        find_homes, foreign_pods, forget_deleted_volumes, receiving, refusal, strangers,
-        with_unseen,
+        find_homes, foreign_pods, foreign_pods_named, forget_deleted_volumes, receiving, refusal,
+        strangers, with_unseen,
     },
     plan::LEARNER_DEADLINE,
-    resources::{agent_pod::restore_pod_name, data_of::DataOf},
+    resources::{agent_pod::restore_pod_name, data_of::DataOf, seed_pod::seed_pod_name},
     tls::Certificates,
     validate::{Desired, Facts, Followed, MemberSetup, desired, identity},
 };
@@ -101,6 +101,9 @@ impl Surroundings<'_> {
             let found = foreign_pods(kube, identity, &missing).await;
             observed.strangers.extend(found.unwrap_or_default());
         }
+        let seeds =
+            foreign_pods_named(kube, identity, missing_seeds(identity, observed, now)).await;
+        observed.strangers.extend(seeds.unwrap_or_default());
         let may_be_made =
             observed.strangers.is_empty() && self.may_be_made(live, observed, &missing, now).await;
         if gives_a_learner_up(observed, now) {
@@ -193,6 +196,16 @@ fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<
     let wanted = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
     let missing = (0..wanted).filter(|it| had_time && !observed.pods.contains_key(it));
     missing.collect()
+}
+
+/// Names of the seed pods that the operator has had time to create.
+fn missing_seeds(identity: &Identity, observed: &Observed, now: Timestamp) -> Vec<String> {
+    let missing = observed.claims.iter().filter(|(ordinal, claim)| {
+        let had_time = claim.created.is_some_and(|it| now.duration_since(it) >= PODS_MADE_WITHIN);
+        let is_seeding = observed.status.cluster_id.is_none() && claim.first_seed.is_some();
+        is_seeding && had_time && !observed.seeds.contains_key(ordinal)
+    });
+    missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
 }
 
 /// Whether a learner has had its time, so that all depends on whether it gets on.

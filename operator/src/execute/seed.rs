@@ -10,7 +10,7 @@ use crate::{
     plan::Seeding,
     resources::{
         pod::wake_up,
-        seed_pod::{INITIAL_MEMBERS, initial_members_patch, seed_pod, seed_pod_name},
+        seed_pod::{FIRST_SEED, InitialCluster, first_seed, limit_patch, seed_pod, seed_pod_name},
         stateful_set::own_claim,
     },
 };
@@ -23,12 +23,12 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> Result<(), WriteFailed> {
         match step {
-            Seeding::Create { members, ordinals } => {
+            Seeding::Create { cluster, ordinals } => {
                 // A stale cache may show a cluster as new that already serves, so the API server confirms that it has no ID.
                 if self.is_latest().await? && self.makes_room(observed).await? {
                     // In order of their ordinals, so that the scheduler places them as it would place the members.
                     for ordinal in ordinals {
-                        self.create_seed(*ordinal, *members, observed).await?;
+                        self.create_seed(cluster, *ordinal, observed).await?;
                     }
                 }
                 Ok(())
@@ -39,6 +39,14 @@ impl Executor<'_> {
                 let change = wake_up(&seed.pod.uid, &seed.pod.revision);
                 self.patch::<Pod>(name, change, "the seed pod").await.map(drop)
             }
+            Seeding::Limit { members } => {
+                let Some(claim) = observed.claims.get(&0) else { return Ok(()) };
+                let change = limit_patch(self.desired, &claim.uid, &claim.revision, *members);
+                let name = self.desired.identity.claim(0);
+                self.patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                    .await
+                    .map(drop)
+            }
             Seeding::Delete { pods } => {
                 let deletions = pods.iter().map(|(ordinal, uid)| self.delete_seed(*ordinal, uid));
                 try_join_all(deletions).await.map(drop)
@@ -48,30 +56,24 @@ impl Executor<'_> {
         }
     }
 
-    /// Creates the pod only once the cache shows that its PVC records the number of members.
+    /// Creates the PVC, or the pod once the cache shows the PVC.
     async fn create_seed(
         &self,
+        cluster: &InitialCluster,
         ordinal: u32,
-        members: u32,
         observed: &Observed,
     ) -> Result<(), WriteFailed> {
         let (desired, name) = (self.desired, self.desired.identity.claim(ordinal));
         match observed.claims.get(&ordinal) {
             None => {
                 let mut claim = own_claim(desired, name.clone(), &desired.storage_size);
-                claim["metadata"]["annotations"][INITIAL_MEMBERS] = json!(members.to_string());
+                claim["metadata"]["annotations"][FIRST_SEED] = json!(first_seed(desired));
                 let created =
                     create_rendered::<PersistentVolumeClaim>(&self.objects(), claim).await;
                 created.map(drop).map_err(|it| refused("create", "PersistentVolumeClaim", name, it))
             }
-            Some(claim) if claim.initial_members.is_none() => {
-                let change = initial_members_patch(&claim.uid, &claim.revision, members);
-                self.patch::<PersistentVolumeClaim>(name, change, "the volume claim")
-                    .await
-                    .map(drop)
-            }
             Some(claim) => {
-                let pod = seed_pod(desired, ordinal, members, &claim.uid);
+                let pod = seed_pod(desired, cluster, ordinal, &claim.uid);
                 let name = seed_pod_name(&desired.identity, ordinal);
                 let created = create_rendered::<Pod>(&self.objects(), pod).await;
                 created.map(drop).map_err(|source| refused("create", "Pod", name, source))

@@ -6,7 +6,7 @@
 //! Deliberately does not know: when a task is due; the plan does.
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::ObjectMeta;
+use kube::api::{ObjectMeta, Patch, PatchParams};
 use tracing::warn;
 
 use super::{Executor, WriteFailed, create_missing, delete_lost, delete_only};
@@ -16,7 +16,7 @@ use crate::{
     causes::{chain, refusal_of},
     observe::{BEFORE_RESTORE, BEFORE_UPGRADE, Observed, before_restore},
     plan::{BackupReason, Task},
-    resources::stateful_set::NOT_PRUNED,
+    resources::{FIELD_MANAGER, pod::refresh, stateful_set::NOT_PRUNED},
 };
 
 impl Executor<'_> {
@@ -87,13 +87,23 @@ impl Executor<'_> {
             Task::EndDrill { cluster, uid } => {
                 delete_only::<EtcdCluster>(&self.objects(), cluster, Some(uid.clone())).await?;
             }
-            #[expect(deprecated)]
-            Task::RefreshConfig { .. } => {}
+            Task::RefreshConfig { pod, uid } => self.refresh_config(pod, uid).await?,
             Task::CompareWithBackup(backup) => {
                 observed.compared = self.compare_drill(observed, backup).await;
             }
         }
         Ok(())
+    }
+
+    /// Once in a few seconds: the cache may not show it yet, or a webhook refuse every change of a pod.
+    async fn refresh_config(&self, pod: &str, uid: &str) -> kube::Result<()> {
+        let (object, change) = (format!("annotation of {pod}"), refresh(uid));
+        if self.memory.is_applied(self.cluster, &object, &change, None) {
+            return Ok(());
+        }
+        self.memory.applied(self.cluster, object, &change, None);
+        let params = PatchParams::apply(FIELD_MANAGER);
+        self.objects::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
     }
 
     /// The annotation says what it is for. Without a store, it goes to that of the cluster.

@@ -208,6 +208,7 @@ fn quorum_margin(
         }
         // It was stopped, or has moved away.
         None if desired.size == 0 => return None,
+        None if status.awaits_first_members() => return None,
         // Nobody answers for a majority, so nobody is known to be healthy.
         None => (0, status.members.iter().filter(|it| !it.learner).count()),
     };

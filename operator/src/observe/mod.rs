@@ -71,8 +71,8 @@ pub use refusals::refusal;
 pub use restores::{BEFORE_RESTORE, First, RestoreRequest, RestoreView, Restores};
 pub(crate) use restores::{OUTAGE, before_restore, first_data, has_begun};
 pub use seeds::SeedView;
-pub(crate) use strangers::other_operator;
 pub use strangers::{EarlierCluster, Stranger, foreign_pods, strangers};
+pub(crate) use strangers::{foreign_pods_named, other_operator};
 pub(crate) use views::{capacity, is_owned_by, lasting_size, requested};
 
 /// One cluster, as seen just now.
@@ -202,7 +202,7 @@ pub struct PodView {
     pub joined: bool,
     /// Whether it was changed for the kubelet to look at it again.
     pub resynced: bool,
-    /// Whether it has the annotation `etcd.etcd.io/bootstrapped`, which only earlier releases set.
+    /// Whether it was annotated so that the kubelet refreshes its configuration file.
     pub refreshed: bool,
     /// The node that it was given to.
     pub node: Option<String>,
@@ -294,8 +294,10 @@ pub struct ClaimView {
     pub owned: bool,
     /// Whose data it says that it has.
     pub data_of: Option<DataOf>,
-    /// The number of members that the cluster is bootstrapped with, if the PVC was created for that.
-    pub initial_members: Option<u32>,
+    /// The size and pod template that the cluster had, if the PVC was created to bootstrap it.
+    pub first_seed: Option<String>,
+    /// A lower number of first members, if not all seed pods could start.
+    pub seed_limit: Option<String>,
 }
 
 /// How the data of a member outlives a recovery that went on without it.

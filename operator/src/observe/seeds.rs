@@ -2,7 +2,8 @@
 
 use std::{borrow::Borrow, collections::BTreeMap};
 
-use k8s_openapi::api::core::v1::Pod;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 
 use super::{PodView, views};
@@ -10,8 +11,14 @@ use crate::{
     api::MAX_SIZE,
     identity::Identity,
     last_words::LastWords,
-    resources::seed_pod::{SEED_INPUTS, seed_pod_name},
+    resources::{
+        pod::CONTAINER,
+        seed_pod::{SEED_INPUTS, seed_pod_name},
+    },
 };
+
+/// Characters of a container's last log line that a condition quotes.
+const LONGEST_CAUSE: usize = 300;
 
 /// What matters of a seed pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,9 +26,13 @@ pub struct SeedView {
     /// The pod. Its container is ready once the data directory exists.
     pub pod: PodView,
     /// What it was rendered from.
-    pub inputs: String,
-    /// Why it has ended. It is never restarted.
+    pub inputs: Option<String>,
+    /// Why it is of no use. It is never restarted.
     pub failure: Option<String>,
+    /// When the last of its containers ended.
+    pub ended: Option<Timestamp>,
+    /// Whether it was deleted without a grace period, so that only a finalizer holds it.
+    pub is_force_deleted: bool,
 }
 
 /// The cluster's seed pods by ordinal.
@@ -37,22 +48,40 @@ pub(super) fn seeds<P: Borrow<Pod>>(
 }
 
 fn seed(pod: &Pod) -> SeedView {
-    let view = views::pod(pod);
-    let inputs = pod.annotations().get(SEED_INPUTS).cloned().unwrap_or_default();
-    SeedView { failure: failure(pod, &view), pod: view, inputs }
+    let inputs = pod.annotations().get(SEED_INPUTS).cloned();
+    let stripped =
+        || format!("its annotation {SEED_INPUTS} was removed: exempt it from admission policies");
+    SeedView {
+        pod: views::pod(pod),
+        failure: failure(pod).or_else(|| inputs.is_none().then(stripped)),
+        ended: exits(pod).filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0)).max(),
+        is_force_deleted: pod.metadata.deletion_grace_period_seconds == Some(0),
+        inputs,
+    }
 }
 
-fn failure(pod: &Pod, view: &PodView) -> Option<String> {
-    if let Some(exit) = &view.last_exit {
-        let last_line = exit.message.lines().last().unwrap_or(&exit.reason);
-        let cause = LastWords::of(&exit.message).map_or(last_line.to_owned(), |it| it.to_string());
-        return Some(format!("etcd exited with code {}: {cause}", exit.code));
-    }
-    let status = pod.status.as_ref().filter(|it| it.phase.as_deref() == Some("Failed"))?;
-    let mut init_containers = status.init_container_statuses.iter().flatten();
-    let init_failure = init_containers.find_map(|container| {
-        let code = container.state.as_ref()?.terminated.as_ref()?.exit_code;
-        (code != 0).then(|| format!("init container {} exited with code {code}", container.name))
-    });
-    init_failure.or_else(|| status.message.clone()).or_else(|| Some("the pod has failed".into()))
+/// The containers that have ended, by name.
+fn exits(pod: &Pod) -> impl Iterator<Item = (&String, &ContainerStateTerminated)> {
+    let statuses = pod.status.iter();
+    let all =
+        statuses.flat_map(|it| it.init_container_statuses.iter().chain(&it.container_statuses));
+    all.flatten().filter_map(|it| Some((&it.name, it.state.as_ref()?.terminated.as_ref()?)))
+}
+
+fn failure(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    let has_failed = status.phase.as_deref() == Some("Failed");
+    let etcd = exits(pod).find(|(name, _)| *name == CONTAINER);
+    let other = || exits(pod).find(|(_, exit)| has_failed && exit.exit_code != 0);
+    let Some((name, exit)) = etcd.or_else(other) else {
+        let message = status.message.as_deref().unwrap_or("the pod has failed");
+        return has_failed.then(|| message.to_owned());
+    };
+    let log = exit.message.as_deref().unwrap_or_default();
+    let last_line = log.lines().last().or(exit.reason.as_deref()).unwrap_or_default();
+    let cause = match LastWords::of(log) {
+        Some(words) => words.to_string(),
+        None => last_line.chars().take(LONGEST_CAUSE).collect(),
+    };
+    Some(format!("container {name} exited with code {}: {cause}", exit.exit_code))
 }

@@ -158,10 +158,19 @@ pub async fn foreign_pods(
     identity: &Identity,
     missing: &[u32],
 ) -> Result<Vec<Stranger>, kube::Error> {
+    foreign_pods_named(kube, identity, missing.iter().map(|it| identity.member(*it)).collect())
+        .await
+}
+
+/// The same for any names that the cluster needs.
+pub(crate) async fn foreign_pods_named(
+    kube: &Client,
+    identity: &Identity,
+    names: Vec<String>,
+) -> Result<Vec<Stranger>, kube::Error> {
     let mut found = Vec::new();
-    for ordinal in missing {
+    for name in names {
         let pods: Api<Pod> = Api::namespaced(kube.clone(), &identity.namespace);
-        let name = identity.member(*ordinal);
         let pod = pods.get_opt(&name).await?;
         let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID) == Some(&identity.uid);
         found.extend(pod.filter(|pod| !ours(pod)).and_then(|pod| judge(identity, &pod, &name)));

@@ -26,7 +26,7 @@ use crate::{
         data_of::DATA_OF,
         pod::{CONTAINER, REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH},
         rendering,
-        seed_pod::INITIAL_MEMBERS,
+        seed_pod::{FIRST_SEED, SEED_LIMIT},
         stateful_set::{BACKED_UP, KEPT, KEPT_CLAIM, REPLACES, RESTORED},
         tls,
     },
@@ -161,7 +161,8 @@ pub(super) fn claim(claim: &PersistentVolumeClaim, identity: &Identity) -> Claim
         replaces: claim.annotations().get(REPLACES).cloned(),
         backed_up: claim.annotations().get(BACKED_UP).cloned(),
         data_of: claim.annotations().get(DATA_OF).and_then(|it| it.parse().ok()),
-        initial_members: claim.annotations().get(INITIAL_MEMBERS).and_then(|it| it.parse().ok()),
+        first_seed: claim.annotations().get(FIRST_SEED).cloned(),
+        seed_limit: claim.annotations().get(SEED_LIMIT).cloned(),
         kept: claim.annotations().get(KEPT).map(|how| match how.as_str() {
             KEPT_CLAIM => Kept::Claim,
             _ => Kept::Volume,

@@ -2,13 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
-use super::{Plan, Waiting, first_trouble, rules, seed};
+use super::{Plan, Task, Waiting, first_trouble, rules, seed};
 use crate::{
-    api::MAX_SIZE, identity::Identity, observe::Observed, resources::member_config,
+    api::{AVAILABLE, MAX_SIZE},
+    identity::Identity,
+    observe::Observed,
+    resources::member_config,
     validate::Desired,
 };
+
+/// A kubelet refreshes a mounted ConfigMap by itself within this time.
+const REFRESHED_WITHIN: SignedDuration = SignedDuration::from_mins(3);
 
 /// Whether the cluster ever had an ID: recorded in the status, or in a member's configuration. That of a member
 /// that begins with a backup looks like one that has started before.
@@ -94,4 +100,29 @@ fn started_without_seeds(desired: &Desired, observed: &Observed) -> Option<u32> 
     let configured = u32::try_from(files.count()).unwrap_or(MAX_SIZE);
     let running = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
     [configured, running].into_iter().find(|count| *count > 0).map(|count| count.min(MAX_SIZE))
+}
+
+/// Makes the kubelet replace the file with which a single member has bootstrapped without a seed. Until it does, that member
+/// would bootstrap again on an empty volume.
+pub(super) fn refresh_first_file(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Task> {
+    let (identity, pod, report) =
+        (&desired.identity, observed.pods.get(&0)?, observed.answer_of(0)?);
+    let claim = observed.claims.get(&0)?;
+    let is_unseeded = claim.first_seed.is_none()
+        && claim.restored.is_none()
+        && identity.has_begun_alone(report.member_id, report.cluster_id);
+    let mut conditions = observed.status.conditions.iter();
+    let available = conditions.find(|it| it.type_ == AVAILABLE && it.status == "True");
+    let is_recent = available
+        .is_none_or(|it| now.duration_since(it.last_transition_time.0) <= REFRESHED_WITHIN);
+    // A later term without a container restart means a later pod, which never had that file.
+    let is_first_pod = report.term <= 2 || pod.restarts > 0;
+    let file = observed.config.as_ref()?.get(&member_config::file_name(identity, 0))?;
+    let is_due = is_recent && is_first_pod && !pod.refreshed && !pod.terminating;
+    (is_unseeded && is_due && member_config::joins_existing(file))
+        .then(|| Task::RefreshConfig { pod: identity.member(0), uid: pod.uid.clone() })
 }

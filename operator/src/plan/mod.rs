@@ -56,7 +56,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-pub use crate::quorum::quorum;
+pub use crate::{quorum::quorum, resources::seed_pod::InitialCluster};
 pub use action::{Action, Removal, Restart};
 pub(crate) use approval::{is_late, last_index};
 pub use damage::Damage;
@@ -134,7 +134,8 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if !bootstrap::is_seeding(&plan, observed) {
         plan.seeding = seed::clean_up(observed);
     }
-    let tasks = backups::tasks(desired, observed, &plan, now);
+    let mut tasks = backups::tasks(desired, observed, &plan, now);
+    tasks.extend(bootstrap::refresh_first_file(desired, observed, now));
     let keeps_template = effective::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {

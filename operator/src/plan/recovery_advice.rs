@@ -17,6 +17,8 @@ use crate::{
     validate::Desired,
 };
 
+const NEVER_SERVED: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
+
 /// A message, and the annotations that its commands set.
 #[derive(Default)]
 pub(super) struct Advice {
@@ -126,7 +128,8 @@ fn without_survivor(
     let from_store = format!("{what}, which keeps the volumes: {command}{fence}");
     let message = match learner.map(|it| (it.revision, restore_learner(desired, observed, it))) {
         None => format!(
-            "no member with data answers: bring back a node or a volume of one, or {from_store}"
+            "no member with data answers: bring back a node or a volume of one, or {from_store}{}",
+            if has_never_served(observed) { NEVER_SERVED } else { "" }
         ),
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {
@@ -135,6 +138,11 @@ fn without_survivor(
         Some((_, steps)) => format!("no voter with data answers; {steps}. Or {from_store}"),
     };
     Advice { message, approvals: restore.into_iter().collect() }
+}
+
+/// Whether the status still has only what the bootstrap recorded.
+fn has_never_served(observed: &Observed) -> bool {
+    observed.status.members.iter().all(|it| it.version.is_none() && it.last_seen.is_none())
 }
 
 fn with_survivor(

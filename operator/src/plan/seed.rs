@@ -1,6 +1,6 @@
 //! Bootstrap of an empty cluster.
 //!
-//! 1. The operator creates the PVCs, which record the number of first members.
+//! 1. The operator creates the PVCs.
 //! 2. A seed pod creates the data directory on each volume (`resources/seed_pod.rs`).
 //! 3. The status records the cluster ID and the members. From then on no seed pod is created again.
 //! 4. The operator deletes the seed pods and starts the members, like those of a cluster that was scaled to zero.
@@ -14,25 +14,27 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{Plan, Waiting, crash_backoff::needs_resync, quorum};
 use crate::{
-    api::MAX_SIZE,
-    observe::{Observed, SeedView},
-    resources::seed_pod::{inputs, seed_pod_name},
+    observe::{ClaimView, Observed, SeedView},
+    resources::seed_pod::{InitialCluster, seed_pod_name},
     validate::Desired,
 };
 
-/// How long a majority of seeded volumes waits for the others. A member without a seeded volume joins later.
-const WAIT_FOR_ALL: SignedDuration = SignedDuration::from_secs(10);
+/// How long a majority of seeded volumes waits for a seed pod that has a node.
+const WAIT_FOR_SCHEDULED: SignedDuration = SignedDuration::from_mins(1);
+/// The same for one that is unschedulable, refused or has failed.
+const WAIT_FOR_OTHERS: SignedDuration = SignedDuration::from_secs(10);
 
-/// How long a failed seed pod is kept, so that the status can report its error.
+/// How long a failed seed pod is kept, at first and at most, so that the user can read its error.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_secs(10);
+const RETRY_AT_MOST_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
 /// The next step in the bootstrap of an empty cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seeding {
     /// Create what these ordinals lack: first the PVC, then the seed pod.
     Create {
-        /// Number of first members.
-        members: u32,
+        /// The cluster that is bootstrapped.
+        cluster: InitialCluster,
         /// The ordinals that have no seed pod.
         ordinals: Vec<u32>,
     },
@@ -41,11 +43,16 @@ pub enum Seeding {
         /// Its ordinal.
         ordinal: u32,
     },
+    /// Seed again with fewer members. The others join later, as learners.
+    Limit {
+        /// The new number of first members.
+        members: u32,
+    },
     /// Record the cluster in its status.
     Record {
-        /// Number of first members.
-        members: u32,
-        /// UIDs of the PVCs that have a data directory, by ordinal.
+        /// The cluster that is bootstrapped.
+        cluster: InitialCluster,
+        /// UIDs of the PVCs, by ordinal.
         volumes: BTreeMap<u32, String>,
     },
     /// Delete seed pods.
@@ -58,10 +65,11 @@ pub enum Seeding {
 impl fmt::Display for Seeding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Create { members, .. } => {
-                write!(f, "create the PVCs and seed pods of {members} first members")
+            Self::Create { cluster, .. } => {
+                write!(f, "create the PVCs and seed pods of {} first members", cluster.members)
             }
             Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
+            Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
             Self::Record { .. } => f.write_str("record the cluster ID and the first members"),
             Self::Delete { pods } => write!(f, "delete {} seed pods", pods.len()),
         }
@@ -70,15 +78,18 @@ impl fmt::Display for Seeding {
 
 /// The next step for a cluster that has neither an ID nor a StatefulSet.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    // A data directory cannot be rewritten for another member list, so an edit of the size takes effect after the bootstrap.
-    let recorded = observed.claims.values().find_map(|claim| claim.initial_members);
-    let members = recorded.unwrap_or(desired.size).clamp(1, MAX_SIZE);
-    let first = FirstMembers { desired, observed, members, now };
-    let trouble = (0..members).find_map(|ordinal| first.trouble(ordinal));
-    Plan {
-        seeding: first.next_step(),
-        ..Plan::wait(Waiting::FirstMembers { answering: 0, wanted: members, trouble })
-    }
+    let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
+    let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
+    let cluster = InitialCluster::new(desired, annotations, limit);
+    let first = FirstMembers { desired, observed, cluster, now };
+    let (wanted, seeded) = (first.cluster.members, first.seeded().count());
+    let progress = format!("{seeded} of {wanted} volumes are seeded");
+    let trouble = Some(match first.trouble() {
+        Some(trouble) => format!("{progress}; {trouble}"),
+        None => progress,
+    });
+    let waiting = Waiting::FirstMembers { answering: 0, wanted, trouble };
+    Plan { seeding: first.next_step(), ..Plan::wait(waiting) }
 }
 
 /// Deletes all seed pods, if there are any.
@@ -87,6 +98,7 @@ pub(super) fn clean_up(observed: &Observed) -> Option<Seeding> {
 }
 
 fn delete<'a>(seeds: impl Iterator<Item = (&'a u32, &'a SeedView)>) -> Option<Seeding> {
+    let seeds = seeds.filter(|(_, seed)| !seed.is_force_deleted);
     let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
     (!pods.is_empty()).then_some(Seeding::Delete { pods })
 }
@@ -94,7 +106,7 @@ fn delete<'a>(seeds: impl Iterator<Item = (&'a u32, &'a SeedView)>) -> Option<Se
 struct FirstMembers<'a> {
     desired: &'a Desired,
     observed: &'a Observed,
-    members: u32,
+    cluster: InitialCluster,
     now: Timestamp,
 }
 
@@ -103,9 +115,32 @@ impl FirstMembers<'_> {
         let seeds = self.observed.seeds.iter();
         let useless = seeds.filter(|(ordinal, seed)| self.is_useless(**ordinal, seed));
         self.record()
+            .or_else(|| self.limit())
             .or_else(|| delete(useless))
             .or_else(|| self.resync())
             .or_else(|| self.create())
+    }
+
+    fn record(&self) -> Option<Seeding> {
+        let seeded = self.seeded().filter_map(|(it, _)| Some((it, self.claim(it)?.uid.clone())));
+        let volumes: BTreeMap<u32, String> = seeded.collect();
+        let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
+        is_complete.then(|| Seeding::Record { cluster: self.cluster.clone(), volumes })
+    }
+
+    /// Gives up on the seeds that do not start, if the others are a majority of the wanted size. Starting their members
+    /// unseeded would not do: the scheduler could give them the nodes that the seeded volumes are bound to.
+    fn limit(&self) -> Option<Seeding> {
+        let seeded: BTreeMap<u32, &SeedView> = self.seeded().collect();
+        let mut others = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
+        let is_starting = others.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
+        let patience = if is_starting { WAIT_FOR_SCHEDULED } else { WAIT_FOR_OTHERS };
+        let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
+        let is_majority = seeded.len() >= quorum(usize::try_from(self.desired.size).ok()?);
+        let members = u32::try_from(seeded.len()).ok()?;
+        let can_be_recorded = self.claim(0).is_some();
+        (is_majority && can_be_recorded && self.now.duration_since(latest) >= patience)
+            .then_some(Seeding::Limit { members })
     }
 
     fn resync(&self) -> Option<Seeding> {
@@ -114,63 +149,71 @@ impl FirstMembers<'_> {
         stuck.map(|(ordinal, _)| Seeding::Resync { ordinal: *ordinal })
     }
 
-    fn record(&self) -> Option<Seeding> {
-        let seeded = (0..self.members).filter_map(|ordinal| {
-            let seed = self.observed.seeds.get(&ordinal)?;
-            let is_seeded = seed.pod.ready && self.is_current(ordinal, seed);
-            Some((ordinal, seed, self.usable_claim(ordinal).filter(|_| is_seeded)?))
-        });
-        let seeded: Vec<_> = seeded.collect();
-        let wanted = usize::try_from(self.members).ok()?;
-        let latest = seeded.iter().filter_map(|(_, seed, _)| seed.pod.started).max();
-        let has_waited = latest.is_some_and(|it| self.now.duration_since(it) >= WAIT_FOR_ALL);
-        let is_enough = seeded.len() == wanted || has_waited && seeded.len() >= quorum(wanted);
-        let volumes = seeded.into_iter().map(|(ordinal, _, uid)| (ordinal, uid.to_owned()));
-        is_enough.then(|| Seeding::Record { members: self.members, volumes: volumes.collect() })
-    }
-
     fn create(&self) -> Option<Seeding> {
         let Observed { seeds, claims, .. } = self.observed;
-        let can_be_seeded = |it: &u32| !claims.contains_key(it) || self.usable_claim(*it).is_some();
-        let missing = (0..self.members).filter(|it| !seeds.contains_key(it));
-        let ordinals: Vec<u32> = missing.filter(can_be_seeded).collect();
-        (!ordinals.is_empty()).then_some(Seeding::Create { members: self.members, ordinals })
+        let is_blocked =
+            |it: &u32| seeds.contains_key(it) || claims.get(it).is_some_and(|it| it.terminating);
+        let ordinals: Vec<u32> = (0..self.cluster.members).filter(|it| !is_blocked(it)).collect();
+        (!ordinals.is_empty()).then(|| Seeding::Create { cluster: self.cluster.clone(), ordinals })
     }
 
-    /// UID of the PVC, unless it is being deleted or was seeded for another member list.
-    fn usable_claim(&self, ordinal: u32) -> Option<&str> {
-        let claim = self.observed.claims.get(&ordinal).filter(|it| !it.terminating)?;
-        claim.initial_members.is_none_or(|it| it == self.members).then_some(&claim.uid)
+    /// The seed pods that have created their data directory.
+    fn seeded(&self) -> impl Iterator<Item = (u32, &SeedView)> {
+        let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
+        seeds.filter(|(ordinal, seed)| seed.pod.ready && self.is_current(*ordinal, seed))
+    }
+
+    /// The PVC of a first member, unless it is being deleted.
+    fn claim(&self, ordinal: u32) -> Option<&ClaimView> {
+        let claim = self.observed.claims.get(&ordinal);
+        claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
     }
 
     fn is_current(&self, ordinal: u32, seed: &SeedView) -> bool {
-        let claim = self.usable_claim(ordinal).filter(|_| ordinal < self.members);
-        claim.is_some_and(|uid| seed.inputs == inputs(self.desired, self.members, uid))
+        let inputs = self.claim(ordinal).map(|it| self.cluster.inputs(self.desired, &it.uid));
+        inputs.is_some() && seed.inputs == inputs
     }
 
     fn is_useless(&self, ordinal: u32, seed: &SeedView) -> bool {
-        let ended = seed.pod.last_exit.as_ref().and_then(|it| it.finished).max(seed.pod.created);
-        let may_retry = ended.is_none_or(|it| self.now.duration_since(it) >= RETRY_AFTER);
-        !self.is_current(ordinal, seed)
-            || seed.pod.terminating
-            || seed.failure.is_some() && may_retry
+        let is_outdated = seed.inputs.is_some() && !self.is_current(ordinal, seed);
+        let has_failed = seed.failure.is_some() && self.may_retry(ordinal, seed);
+        is_outdated || has_failed || seed.pod.terminating
     }
 
-    fn trouble(&self, ordinal: u32) -> Option<String> {
+    /// The pause grows with the time that the bootstrap has taken.
+    fn may_retry(&self, ordinal: u32, seed: &SeedView) -> bool {
+        let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
+        let began = self.claim(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
+        let pause = ended.duration_since(began).clamp(RETRY_AFTER, RETRY_AT_MOST_AFTER);
+        self.now.duration_since(ended) >= pause
+    }
+
+    /// A failure of any seed, or else the first reason why one does not run.
+    fn trouble(&self) -> Option<String> {
+        let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
+        let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {
+            Some(format!("{}: {}", name(*ordinal), seed.failure.as_ref()?))
+        });
+        failure.or_else(|| (0..self.cluster.members).find_map(|it| self.obstacle(it)))
+    }
+
+    fn obstacle(&self, ordinal: u32) -> Option<String> {
         let identity = &self.desired.identity;
-        if let Some(claim) = self.observed.claims.get(&ordinal)
-            && self.usable_claim(ordinal).is_none()
-        {
-            let why = match claim.terminating {
-                true => "is being deleted",
-                false => {
-                    "was prepared for a different number of members, and has no client data: delete it"
-                }
-            };
-            return Some(format!("PVC {} {why}", identity.claim(ordinal)));
+        let (claim, claim_name) = (self.observed.claims.get(&ordinal)?, identity.claim(ordinal));
+        if claim.terminating {
+            return Some(format!("PVC {claim_name} is being deleted"));
         }
-        let seed = self.observed.seeds.get(&ordinal)?;
-        let why = seed.failure.as_ref().or(seed.pod.trouble.as_ref())?;
-        Some(format!("{}: {why}", seed_pod_name(identity, ordinal)))
+        let (pod, name) =
+            (&self.observed.seeds.get(&ordinal)?.pod, seed_pod_name(identity, ordinal));
+        if pod.terminating {
+            return Some(format!("{name} is being deleted"));
+        }
+        let why = pod.trouble.as_ref()?;
+        Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
+            Some(class) if claim.class != self.desired.storage_class => format!(
+                "{name}: {why}; PVC {claim_name} has the StorageClass {class}: if that is wrong, delete the PVC"
+            ),
+            _ => format!("{name}: {why}"),
+        })
     }
 }

@@ -67,7 +67,6 @@ pub enum Task {
     /// Find out whether this cluster, made for a drill, has all that was backed up.
     CompareWithBackup(String),
     /// Change the first member's pod in a way that matters to nobody, so that the kubelet brings its configuration file now.
-    #[deprecated = "never planned: a member's first configuration file can no longer bootstrap a cluster"]
     RefreshConfig {
         /// Its name.
         pod: String,
@@ -93,7 +92,7 @@ impl Task {
     /// Whether it prepares a change of the cluster, or takes one back.
     pub(super) fn is_for_members(&self) -> bool {
         match self {
-            Self::StopRestore { .. } => true,
+            Self::StopRestore { .. } | Self::RefreshConfig { .. } => true,
             Self::BackUp { why, .. } => {
                 !matches!(why, BackupReason::Schedule(_) | BackupReason::Log(_))
             }
@@ -119,7 +118,6 @@ impl fmt::Display for Task {
                     "create EtcdCluster {cluster}, to prove that EtcdBackup {backup} can be restored"
                 )
             }
-            #[expect(deprecated)]
             Self::RefreshConfig { pod, .. } => {
                 write!(f, "annotate pod {pod}: its configuration file has changed")
             }

@@ -26,7 +26,7 @@ const NOT_RESTORED: &str = "the backup is not restored yet";
 #[expect(missing_docs, reason = "the messages in `told` say what most fields are")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// The first members are on their way.
+    /// The volumes of the first members are being seeded, or those members are starting.
     FirstMembers { answering: usize, wanted: u32, trouble: Option<String> },
     /// The data of a backup is on its way to the first member. It is a fault where that is more than the usual course.
     Restoring { trouble: Option<String>, fault: bool },

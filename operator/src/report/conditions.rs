@@ -364,7 +364,7 @@ fn begins(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
         || observed.seeds.values().any(|seed| seed.failure.is_some())
         // A seed pod that fails is replaced, so only its PVC shows how long the bootstrap has been trying.
         || observed.status.cluster_id.is_none()
-            && observed.claims.values().any(|it| it.initial_members.is_some() && is_old(it.created));
+            && observed.claims.values().any(|it| it.first_seed.is_some() && is_old(it.created));
     match plan.waiting.as_ref().filter(|it| it.is_fault() || is_stuck) {
         Some(waiting) => waits(DEGRADED, true, waiting),
         None => {

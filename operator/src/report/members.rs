@@ -16,7 +16,7 @@ use crate::{
     etcd::Member,
     identity::Identity,
     observe::{ClaimView, Membership, Observed},
-    plan::Gate,
+    plan::{Gate, InitialCluster},
     validate::Desired,
 };
 
@@ -48,19 +48,19 @@ pub(super) fn statuses(
         .collect()
 }
 
-/// The first members of a new cluster, before any of them has started. `volumes` are the PVCs that have a data directory.
+/// The first members of a new cluster, before any of them has started. `volumes` are the UIDs of their PVCs.
 pub(super) fn seeded(
     identity: &Identity,
-    count: u32,
+    cluster: &InitialCluster,
     volumes: &BTreeMap<u32, String>,
 ) -> Vec<MemberStatus> {
     let member = |ordinal| MemberStatus {
         name: identity.member(ordinal),
-        id: format!("{:x}", identity.bootstrap_member_id(ordinal)),
+        id: format!("{:x}", cluster.member_id(identity, ordinal)),
         volume: volumes.get(&ordinal).cloned(),
         ..MemberStatus::default()
     };
-    (0..count).map(member).collect()
+    (0..cluster.members).map(member).collect()
 }
 
 fn member_status(

@@ -40,8 +40,13 @@ pub(crate) fn wake_up(uid: &str, revision: &str) -> Value {
     annotated(uid, revision, json!({RESYNC_ANNOTATION: "true"}))
 }
 
-/// The annotation with which earlier releases made the kubelet refresh the first member's configuration file.
+/// The annotation that makes the kubelet refresh the first member's configuration file.
 pub(crate) const REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
+
+/// The change that sets it, of that pod in whatever state.
+pub(crate) fn refresh(uid: &str) -> Value {
+    json!({"metadata": {"uid": uid, "annotations": {REFRESH_ANNOTATION: "true"}}})
+}
 
 /// The change that has exactly that pod run another image.
 pub(crate) fn use_image(uid: &str, revision: &str, image: &str) -> Value {

@@ -12,19 +12,22 @@ use serde_json::{Value, json};
 use super::{agent_template::never_ready, annotated, metadata_of_members, pod};
 use crate::{
     desired::Desired,
-    identity::{Identity, METRICS_PORT, data_dir},
+    identity::{Identity, METRICS_PORT, cluster_id, data_dir},
 };
 
-/// The annotation of a PVC with the number of members that the cluster is bootstrapped with.
-pub(crate) const INITIAL_MEMBERS: &str = "etcd.etcd.io/initial-members";
+/// The annotation of a PVC with the size and pod template that it was created for.
+pub(crate) const FIRST_SEED: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation of a seed pod with its [`inputs`].
+/// The annotation of the first PVC with a number of first members below `spec.size`, and the spec that it holds for.
+pub(crate) const SEED_LIMIT: &str = "etcd.etcd.io/seed-limit";
+
+/// The annotation of a seed pod with its [`InitialCluster::inputs`].
 pub(crate) const SEED_INPUTS: &str = "etcd.etcd.io/seed-inputs";
 
 /// The loopback address, on a port that the kernel chooses.
 const UNREACHABLE: &str = "http://127.0.0.1:0";
 
-/// A proxy on a closed port, which keeps etcd from dialing its peers.
+/// A proxy on a closed port, which keeps etcd from dialing its peers. Since 3.5.6, etcd also needs no DNS to bootstrap.
 const NO_ROUTE: &str = "http://127.0.0.1:1";
 
 /// Name of the seed pod for a member. It does not end in a number, so it cannot be the name of another cluster's member.
@@ -32,19 +35,65 @@ pub(crate) fn seed_pod_name(identity: &Identity, ordinal: u32) -> String {
     format!("{}-seed", identity.member(ordinal))
 }
 
-/// Identifies everything that a seed pod depends on. A pod with other inputs is outdated.
-pub(crate) fn inputs(desired: &Desired, members: u32, claim_uid: &str) -> String {
-    let cluster = desired.identity.bootstrap_cluster_id(members);
-    format!("{cluster:x}/{claim_uid}/{}", desired.template_hash)
+/// The value of [`FIRST_SEED`] for this spec.
+pub(crate) fn first_seed(desired: &Desired) -> String {
+    format!("{}-{}", desired.size, desired.template_hash)
 }
 
-/// The patch that adds [`INITIAL_MEMBERS`] to a PVC, if it is still the version that was observed.
-pub(crate) fn initial_members_patch(uid: &str, revision: &str, members: u32) -> Value {
-    annotated(uid, revision, json!({INITIAL_MEMBERS: members.to_string()}))
+/// The patch that sets [`SEED_LIMIT`], if the PVC is still the version that was observed.
+pub(crate) fn limit_patch(desired: &Desired, uid: &str, revision: &str, members: u32) -> Value {
+    annotated(uid, revision, json!({SEED_LIMIT: format!("{members}/{}", first_seed(desired))}))
 }
 
-/// The seed pod for one of `members` first members.
-pub(crate) fn seed_pod(desired: &Desired, ordinal: u32, members: u32, claim_uid: &str) -> Value {
+/// What all seed pods of one attempt agree on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InitialCluster {
+    /// The number of first members.
+    pub members: u32,
+    /// etcd's `initial-cluster-token`, from which it derives all IDs.
+    token: String,
+}
+
+impl InitialCluster {
+    /// The cluster to seed on PVCs that have these [`FIRST_SEED`] annotations, and this [`SEED_LIMIT`].
+    ///
+    /// After an edit or a limit, a volume may have a data directory for another member list or etcd version, or one that an interrupted
+    /// seed left incomplete. Another token gives other member IDs, and with them new directories.
+    pub(crate) fn new<'a>(
+        desired: &Desired,
+        mut annotations: impl Iterator<Item = Option<&'a str>>,
+        limit: Option<&str>,
+    ) -> Self {
+        let (uid, spec) = (&desired.identity.uid, first_seed(desired));
+        let limit = limit.and_then(|it| it.split_once('/')).filter(|(_, of)| *of == spec);
+        let limit = limit.and_then(|(members, _)| members.parse().ok());
+        let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
+        let is_first = members == desired.size && annotations.all(|it| it == Some(&spec));
+        let token = if is_first { uid.clone() } else { format!("{uid}-{members}-{spec}") };
+        Self { members, token }
+    }
+
+    pub(crate) fn member_id(&self, identity: &Identity, ordinal: u32) -> u64 {
+        identity.member_id(ordinal, &self.token)
+    }
+
+    pub(crate) fn id(&self, identity: &Identity) -> u64 {
+        cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
+    }
+
+    /// Identifies everything that a seed pod depends on. A pod with other inputs is outdated.
+    pub(crate) fn inputs(&self, desired: &Desired, claim_uid: &str) -> String {
+        format!("{:x}/{claim_uid}", self.id(&desired.identity))
+    }
+}
+
+/// The seed pod for one of the first members.
+pub(crate) fn seed_pod(
+    desired: &Desired,
+    cluster: &InitialCluster,
+    ordinal: u32,
+    claim_uid: &str,
+) -> Value {
     let identity = &desired.identity;
     let mut template = pod::template(desired);
     let mut metadata = metadata_of_members(desired, &seed_pod_name(identity, ordinal));
@@ -53,14 +102,18 @@ pub(crate) fn seed_pod(desired: &Desired, ordinal: u32, members: u32, claim_uid:
             metadata[field][key] = value.clone();
         }
     }
-    metadata["annotations"][SEED_INPUTS] = json!(inputs(desired, members, claim_uid));
+    metadata["annotations"][SEED_INPUTS] = json!(cluster.inputs(desired, claim_uid));
+    // The user's init containers may read these, as well as the host name.
+    metadata["labels"]["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
+    metadata["labels"]["statefulset.kubernetes.io/pod-name"] = json!(identity.member(ordinal));
     let mut spec = template["spec"].take();
     spec["restartPolicy"] = json!("Never");
     spec["hostname"] = json!(identity.member(ordinal));
+    spec["subdomain"] = json!(identity.peer_service());
     // The pod has the members' labels, so Services would select it.
     spec["readinessGates"] = never_ready();
     add_volumes(&mut spec, identity, ordinal);
-    run_isolated(&mut spec["containers"][0], arguments(identity, ordinal, members));
+    run_isolated(&mut spec["containers"][0], arguments(identity, cluster, ordinal));
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
@@ -87,6 +140,11 @@ fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
             fields.remove(field);
         }
     }
+    // A PodMonitor finds the metrics port by name, and would raise alerts for a member without a leader.
+    for port in etcd["ports"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
+    {
+        port.remove("name");
+    }
     etcd["args"] = json!(arguments);
     // etcd opens the metrics port after it has created the write-ahead log and started Raft.
     etcd["readinessProbe"] = json!({
@@ -96,21 +154,21 @@ fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
     });
 }
 
-fn arguments(identity: &Identity, ordinal: u32, members: u32) -> Vec<String> {
-    let peers = (0..members).map(|it| format!("{}={}", identity.member(it), identity.peer_url(it)));
+fn arguments(identity: &Identity, cluster: &InitialCluster, ordinal: u32) -> Vec<String> {
+    let peers =
+        (0..cluster.members).map(|it| format!("{}={}", identity.member(it), identity.peer_url(it)));
     vec![
         format!("--name={}", identity.member(ordinal)),
-        format!("--data-dir={}", data_dir(identity.bootstrap_member_id(ordinal))),
+        format!("--data-dir={}", data_dir(cluster.member_id(identity, ordinal))),
         format!("--initial-cluster={}", peers.collect::<Vec<_>>().join(",")),
         "--initial-cluster-state=new".to_owned(),
-        format!("--initial-cluster-token={}", identity.uid),
+        format!("--initial-cluster-token={}", cluster.token),
         format!("--initial-advertise-peer-urls={}", identity.peer_url(ordinal)),
         format!("--advertise-client-urls={}", identity.client_url(ordinal)),
         format!("--listen-client-urls={UNREACHABLE}"),
         format!("--listen-peer-urls={UNREACHABLE}"),
         format!("--listen-metrics-urls=http://0.0.0.0:{METRICS_PORT}"),
-        // The longest timeout that etcd accepts. A single member that elects itself records its version as the cluster's,
-        // and the spec could then no longer be corrected to an earlier one.
+        // The longest timeout that etcd accepts, so that the seed of a single member does not elect itself.
         "--election-timeout=50000".to_owned(),
         "--heartbeat-interval=5000".to_owned(),
         "--initial-election-tick-advance=false".to_owned(),

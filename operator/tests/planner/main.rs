@@ -8,6 +8,7 @@ mod effective;
 mod explain;
 mod external_members;
 mod fence;
+mod founder;
 mod guards;
 mod learner_copies;
 mod lost_on_the_way;
@@ -46,10 +47,10 @@ fn check(text: &str, expected: &str) {
 fn a_new_cluster_starts_all_its_first_members_together() {
     let (desired, observed) = read("want 3 on 3.5.21");
     let plan = plan(&desired, &observed, NOW);
-    assert_eq!(
-        plan.seeding,
-        Some(operator::plan::Seeding::Create { members: 3, ordinals: vec![0, 1, 2] })
-    );
+    let Some(operator::plan::Seeding::Create { cluster, ordinals }) = plan.seeding else {
+        panic!("{plan:?}")
+    };
+    assert_eq!((cluster.members, ordinals), (3, vec![0, 1, 2]));
     assert_eq!((plan.config, plan.replicas), (None, None));
 }
 

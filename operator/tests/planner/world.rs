@@ -225,7 +225,8 @@ impl World {
     }
 
     fn declare(&mut self, plan: &Plan) {
-        if let Some(Seeding::Create { members, .. }) = plan.seeding {
+        if let Some(Seeding::Create { cluster, .. }) = &plan.seeding {
+            let members = cluster.members;
             let ids = (0..members).map(|it| (it, u64::from(it) + 0x10)).collect();
             self.config = Some(member_config::files(&self.desired, &ids, &(0..members).collect()));
         }

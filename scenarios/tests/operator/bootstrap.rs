@@ -6,8 +6,11 @@ use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
 };
-use kube::{ResourceExt, api::DeleteParams};
-use serde_json::json;
+use kube::{
+    ResourceExt,
+    api::{DeleteParams, PostParams},
+};
+use serde_json::{Value, json};
 use simulator::determinism::simulate;
 use tokio::time::sleep;
 
@@ -25,6 +28,17 @@ async fn until_degraded_by(stage: &Stage, words: &str) {
         status == "True" && message.contains(words)
     };
     stage.until(words, is_told).await;
+}
+
+/// A spec with required anti-affinity. The simulated cluster has three nodes.
+fn one_per_node(size: u32) -> Value {
+    let term = json!({
+        "topologyKey": "kubernetes.io/hostname",
+        "labelSelector": {"matchLabels": {"app.kubernetes.io/instance": "demo"}},
+    });
+    let affinity =
+        json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+    json!({"size": size, "version": "3.5.21", "podTemplate": {"affinity": affinity}})
 }
 
 #[test]
@@ -109,20 +123,49 @@ fn scaling_to_zero_during_seeding_deletes_the_seed_pods() {
 
 #[test]
 fn required_anti_affinity_holds_and_a_majority_starts_without_the_rest() {
-    simulate(6, async |simulation| {
+    for seed in 6..10 {
+        simulate(seed, async |simulation| {
+            let stage = Stage::set(&simulation).await;
+            stage.create_with(one_per_node(5)).await;
+            stage.until("three members", async || stage.status().await["readyReplicas"] == 3).await;
+            stage.put(0, "key", "value").await;
+            let is_told = async || stage.status().await.to_string().contains("Unschedulable");
+            stage.until("the fourth member's trouble", is_told).await;
+        })
+        .expect("the simulation ends");
+    }
+}
+
+#[test]
+fn lowering_the_size_unblocks_a_bootstrap_that_has_no_majority() {
+    simulate(7, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let term = json!({
-            "topologyKey": "kubernetes.io/hostname",
-            "labelSelector": {"matchLabels": {"app.kubernetes.io/instance": "demo"}},
-        });
-        let affinity =
-            json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
-        // The simulated cluster has three nodes.
-        let template = json!({"affinity": affinity});
-        stage.create_with(json!({"size": 5, "version": "3.5.21", "podTemplate": template})).await;
-        stage.until("three members", async || stage.status().await["readyReplicas"] == 3).await;
+        stage.create_with(one_per_node(7)).await;
+        until_degraded_by(&stage, "3 of 7 volumes are seeded").await;
+        stage.scale(3).await;
+        stage.until_settled(3).await;
         stage.put(0, "key", "value").await;
-        until_degraded_by(&stage, "Unschedulable").await;
+        assert_eq!(stage.get(2, "key").await.as_deref(), Some("value"));
+        let claims = async || stage.all::<PersistentVolumeClaim>().await.len();
+        stage.until("three PVCs", async || claims().await == 3).await;
+    })
+    .expect("the simulation ends");
+}
+
+#[test]
+fn a_foreign_pod_with_the_name_of_a_seed_is_reported() {
+    simulate(8, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let pod = json!({
+            "metadata": {"name": "demo-0-seed"},
+            "spec": {"containers": [{"name": "other", "image": MISSING_IMAGE}]},
+        });
+        let (pods, pod) = (stage.objects::<Pod>(), serde_json::from_value(pod).expect("a pod"));
+        pods.create(&PostParams::default(), &pod).await.expect("it is created");
+        stage.create(1).await;
+        until_degraded_by(&stage, "a Pod named demo-0-seed").await;
+        pods.delete("demo-0-seed", &DeleteParams::default()).await.expect("it is deleted");
+        stage.until_settled(1).await;
     })
     .expect("the simulation ends");
 }

@@ -1,0 +1,63 @@
+//! The only member of a cluster that an earlier release has bootstrapped without a seed pod.
+
+use jiff::SignedDuration;
+use operator::{
+    observe::{Membership, Observed},
+    plan::{Task, plan},
+    resources::member_config,
+    validate::Desired,
+};
+
+use super::sketch::{NOW, read};
+
+/// A sketch in which demo-0 is the member that began the cluster alone.
+fn founded(sketch: &str) -> (Desired, Observed) {
+    let (desired, mut observed) = read(sketch);
+    let id = desired.identity.bootstrap_member_id(0);
+    let cluster = desired.identity.bootstrap_cluster_id(1);
+    let real = |it: u64| if it == 0x10 { id } else { it };
+    for report in observed.reports.values_mut().flatten() {
+        (report.member_id, report.leader) = (real(report.member_id), report.leader.map(real));
+        report.cluster_id = cluster;
+    }
+    if let Membership::Known { members, .. } = &mut observed.membership {
+        members.iter_mut().for_each(|it| it.id = real(it.id));
+    }
+    let recorded = observed.status.members.iter_mut().filter(|it| it.id == "10");
+    recorded.for_each(|it| it.id = format!("{id:x}"));
+    observed.config = plan(&desired, &observed, NOW).config;
+    (desired, observed)
+}
+
+const ALONE: &str = "want 1 on 3.5.21 bootstrapped\n demo-0 leader";
+
+fn refreshes(desired: &Desired, observed: &Observed) -> bool {
+    let task = Task::RefreshConfig { pod: "demo-0".to_owned(), uid: "p".to_owned() };
+    plan(desired, observed, NOW).tasks == [task]
+}
+
+#[test]
+fn the_kubelet_is_asked_for_the_second_file_once_that_is_written() {
+    let (desired, mut observed) = founded(ALONE);
+    observed.pods.get_mut(&0).expect("there").started = Some(NOW - SignedDuration::from_hours(1));
+    assert!(refreshes(&desired, &observed), "however late the operator is");
+    let first = [(0, desired.identity.bootstrap_member_id(0))].into();
+    observed.config = Some(member_config::bootstrap_files(&desired, &first));
+    assert!(!refreshes(&desired, &observed), "it would bring the first one again");
+}
+
+#[test]
+fn a_pod_that_has_the_second_file_is_left_alone() {
+    let changes: [fn(&mut Observed); 4] = [
+        |it| it.claims.get_mut(&0).expect("there").first_seed = Some("1-hash".to_owned()),
+        |it| it.pods.get_mut(&0).expect("there").refreshed = true,
+        |it| it.status.conditions[0].status = "True".to_owned(),
+        |it| it.reports.values_mut().flatten().for_each(|it| it.term = 3),
+    ];
+    for change in changes {
+        let (desired, mut observed) = founded(&format!("{ALONE}\n unavailable 600s"));
+        assert!(refreshes(&desired, &observed));
+        change(&mut observed);
+        assert!(!refreshes(&desired, &observed), "{observed:?}");
+    }
+}
