@@ -1606,8 +1606,8 @@ spec:
                   properties:
                     beganAgain:
                       description: |-
-                        Whether the member has lost its data and begun an empty cluster of its own. It is not believed until it
-                        lists the other members again.
+                        Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator ignores
+                        the member's answers until it is replaced.
                       type: boolean
                     dbSize:
                       description: Size of the member's database in bytes, accurate to a tenth.
