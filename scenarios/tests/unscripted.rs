@@ -101,17 +101,20 @@ fn the_track_record_lists_exactly_the_known_failures() {
 
 /// The unit tests of the oracles show each rule. These show that a whole run reports what an oracle finds.
 #[test]
-fn the_oracles_detect_a_planted_and_a_known_bug() {
+fn the_oracles_detect_planted_bugs() {
     let upgrade = "unscripted\ncluster demo: size 1, version 3.6.16\nstep \"a\"\n\
                    create the cluster with {maintenance: {windows: []}}\nwait 40s\n\
                    patch the spec with {version: \"3.6.17\"}\nwait 20s\n";
+    let loss = "unscripted\ncluster demo: size 1, version 3.6.16\n\
+                traffic: 1 puts and 1 reads per second over 4 keys\nstep \"a\"\n\
+                create the cluster with {}\nwait 20s\nlose the data of member 0\nwait 30s\n";
     for (report, rule) in [
         (
             run(upgrade, &["--planted", "heeds-no-window"]),
             "an upgrade waits for the maintenance window",
         ),
         (
-            run(&read("report/found/fuzz-3000344.scenario"), &[]),
+            run(loss, &["--planted", "new-for-ever"]),
             "acknowledged writes are lost only at the user's request",
         ),
     ] {

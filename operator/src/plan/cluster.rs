@@ -66,8 +66,15 @@ impl<'a> Cluster<'a> {
     /// has told nobody yet: it may be promoted any moment, and must not come back without its data.
     pub(super) fn started(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
-        let started = members.filter(|(ordinal, member)| member.started() || self.runs(**ordinal));
+        let started = members.filter(|(ordinal, member)| {
+            member.started() || self.is_seeded(member) || self.runs(**ordinal)
+        });
         started.map(|(ordinal, _)| *ordinal).collect()
+    }
+
+    /// Whether a voter has a recorded volume. A first member has data on it, and may have voted, before it has published its URLs.
+    pub(super) fn is_seeded(&self, member: &Member) -> bool {
+        !member.learner && self.observed.recorded(member.id).is_some_and(|it| it.volume.is_some())
     }
 
     /// Whether the member runs as one of the cluster, by the word of its startup probe.

@@ -26,6 +26,7 @@ pub(super) fn replace(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let lost = cluster.members.iter().filter_map(|(ordinal, member)| {
         let damage = damage::of(cluster.observed, *ordinal, member.id, now)?;
         let had_data = member.started()
+            || cluster.is_seeded(member)
             || (!member.learner && answers(member.id))
             || damage.tells_of_earlier_data();
         had_data.then_some((*ordinal, *member, damage))
