@@ -35,13 +35,18 @@ pub(super) fn may_go(cluster: &Cluster<'_>, id: u64) -> Result<(), Refusal> {
 /// Leadership for the best of the other voters, if any of them is healthy. Where all members here are to leave, it goes to
 /// one that stays.
 pub(super) fn hand_over(cluster: &Cluster<'_>, from: u32, leaving: u64) -> Option<Action> {
-    let stays = cluster.other_voters().find(|it| cluster.gate.is_healthy(it.id));
-    if let Some(other) = stays.filter(|_| cluster.desired.size == 0) {
-        let from = cluster.desired.identity.member(from);
-        return Some(Action::PassLeadership { from, to: cluster.name_of(other.id), id: other.id });
+    if let Some(action) = pass_to_external(cluster, from).filter(|_| cluster.desired.size == 0) {
+        return Some(action);
     }
     let (to, id) = next_leader(cluster, leaving)?;
     Some(Action::MoveLeader { from, to, id })
+}
+
+/// Moves leadership to a healthy voter that this operator does not run.
+pub(super) fn pass_to_external(cluster: &Cluster<'_>, from: u32) -> Option<Action> {
+    let other = cluster.other_voters().find(|it| cluster.gate.is_healthy(it.id))?;
+    let from = cluster.desired.identity.member(from);
+    Some(Action::PassLeadership { from, to: cluster.name_of(other.id), id: other.id })
 }
 
 /// The healthy voter that has applied most; the lowest ordinal among equals, since it stays.

@@ -164,14 +164,15 @@ pub(super) fn advance(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     if let Err(refusal) = cluster.gate.restart(member.id) {
         return wait(refusal.to_string());
     }
-    if Some(member.id) != leader || cluster.voter_count() == 1 {
+    if Some(member.id) != leader || cluster.gate.voters() == 1 {
         return match begin(desired, cluster.observed, ordinal) {
             Step::Wait(_) => wait(UNSEEN.to_owned()),
             decided => decided,
         };
     }
-    match moves::next_leader(cluster, member.id) {
-        Some((to, id)) => Step::Act(Action::MoveLeader { from: ordinal, to, id }),
+    let handover = moves::hand_over(cluster, ordinal, member.id);
+    match handover.or_else(|| moves::pass_to_external(cluster, ordinal)) {
+        Some(action) => Step::Act(action),
         None => wait("no other voter can take over leadership".to_owned()),
     }
 }

@@ -1,6 +1,10 @@
 //! External members that are down, or whose metrics the operator cannot read.
 
-use operator::{observe::Membership, plan::plan, report};
+use operator::{
+    observe::Membership,
+    plan::{Action, audit::audit, plan},
+    report,
+};
 
 use super::{
     check,
@@ -79,4 +83,17 @@ fn a_learner_that_waits_for_the_leaders_metrics_names_the_cause() {
         message.contains("etcd0") && message.contains("--listen-client-http-urls"),
         "{message}"
     );
+}
+
+#[test]
+fn the_only_own_voter_passes_leadership_to_an_external_one_before_it_restarts() {
+    let (desired, observed) = read(
+        "want 1 on 3.5.21 bootstrapped
+         demo-0 leader outdated
+         other etcd0 voter
+         other etcd1 voter",
+    );
+    let plan = plan(&desired, &observed, NOW);
+    assert!(matches!(plan.action, Some(Action::PassLeadership { .. })), "{plan:?}");
+    assert_eq!(audit(&desired, &observed, &plan), []);
 }
