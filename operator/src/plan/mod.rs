@@ -223,10 +223,13 @@ fn withheld(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
 fn without_majority(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let mut plan = unknown(desired, observed, now, why);
     let begun = plan.action.take();
+    let ordinal = begun.as_ref().and_then(Action::ordinal);
     let spared = begun.map(|action| evacuate::spare(desired, observed, action));
-    if let (Some(Err(_)), Some(Waiting::Recovering { trouble, .. })) = (&spared, &mut plan.waiting)
+    if let Some(ordinal) = ordinal.filter(|_| matches!(spared, Some(Err(_))))
+        && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
-        *trouble = Some(recover::DOOMED.to_owned());
+        let advice = recovery_advice::for_doomed(desired, observed, ordinal, now);
+        (*trouble, plan.approvals) = (Some(advice.message), advice.approvals);
     }
     match spared {
         Some(Ok(action)) => Plan { action: Some(action), ..plan },

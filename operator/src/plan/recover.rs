@@ -27,7 +27,7 @@ use super::{
     Action, Cluster, Loss, Plan, Restart, Step, Survivor, Waiting,
     approval::{is_another_outage, right_word, silent_long_enough},
     damage, fence, first_trouble, others, quorum,
-    recovery_advice::{Advice, advice},
+    recovery_advice::{Advice, advice, for_doomed},
     rollout,
 };
 use crate::{
@@ -84,7 +84,8 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
     let has_advice = may_act || elsewhere.is_some();
     let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
         Some(survivor) => {
-            Advice { message: format!("{}: {DOOMED}", survivor.member), ..Advice::default() }
+            let advice = for_doomed(desired, observed, survivor.ordinal, now);
+            Advice { message: format!("{}: {}", survivor.member, advice.message), ..advice }
         }
         None => elsewhere
             .unwrap_or_else(|| advice(desired, observed, &loss, right.filter(|_| may_act), now)),

@@ -55,6 +55,27 @@ pub(super) fn advice(
     advice
 }
 
+/// The advice for a survivor whose PVC was deleted, so that it cannot be restarted with its data.
+pub(super) fn for_doomed(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    now: Timestamp,
+) -> Advice {
+    let revision = observed.revisions.get(&ordinal).and_then(|it| i64::try_from(*it).ok());
+    let stored = Restorable::of(in_store(observed)).in_store();
+    let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
+    let Some((stored, restore)) = stored.zip(restore(observed, now)) else {
+        return Advice { message: DOOMED.to_owned(), ..Advice::default() };
+    };
+    let message = format!(
+        "its PVC was deleted, so it cannot be restarted. The backup store has all of its writes: restore revision {stored} with {}{}",
+        restore.command(&desired.identity),
+        fence_others(&desired.identity, observed)
+    );
+    Advice { message, approvals: vec![restore] }
+}
+
 /// The advice while a voter that does not answer may still have the data. An external member counts until the user has
 /// named it in the `remove-members` annotation.
 fn await_silent_voters(
