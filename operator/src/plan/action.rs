@@ -294,7 +294,7 @@ impl Action {
                 f.write_str("disarm the CORRUPT alarm, since all members have the same data")
             }
             Self::DisarmAlarm { id } => {
-                write!(f, "disarm the CORRUPT alarm of {id:x}, which is about no member any more")
+                write!(f, "disarm the CORRUPT alarm of {id:x}, whose cause is gone")
             }
             Self::Defragment { ordinal, .. } => {
                 write!(f, "defragment the database of member {ordinal}")

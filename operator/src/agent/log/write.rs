@@ -13,7 +13,7 @@ use crate::{agent::packing::compressor, database::Write};
 
 /// Packed bytes with which a file ends before its time, so that it fits into memory. It may have one more revision.
 const FULL: usize = 16 << 20;
-/// The time is noted once in so long at most.
+/// How long revisions may arrive before the time is noted again.
 const NOTED: SignedDuration = SignedDuration::from_secs(1);
 
 /// A file that is being written.
@@ -23,13 +23,16 @@ pub(in super::super) struct LogFile {
     first: i64,
     last: i64,
     noted: Timestamp,
+    /// When the last revision arrived, unless a time has been noted after it.
+    received: Option<Timestamp>,
 }
 
 impl LogFile {
     /// Begins a file for what comes after a revision, of which everything had been heard by now.
     pub(in super::super) fn after(last: i64, now: Timestamp) -> io::Result<Self> {
         let packed = compressor()?;
-        let mut file = Self { packed, line: Vec::new(), first: last + 1, last, noted: now };
+        let mut file =
+            Self { packed, line: Vec::new(), first: last + 1, last, noted: now, received: None };
         file.put(&Line::Time(now))?;
         Ok(file)
     }
@@ -67,6 +70,7 @@ impl LogFile {
             self.last = write.kv.mod_revision;
             self.put(&Line::Write(write))?;
         }
+        self.received = Some(now);
         Ok(())
     }
 
@@ -86,6 +90,10 @@ impl LogFile {
         if now <= self.noted {
             return Ok(());
         }
+        // A restore dates a write by the next time after it. After a quiet period, `now` would be too late for that.
+        if let Some(received) = self.received.take().filter(|it| (self.noted..now).contains(it)) {
+            self.put(&Line::Time(received))?;
+        }
         self.noted = now;
         self.put(&Line::Time(now))
     }
@@ -94,5 +102,46 @@ impl LogFile {
         self.line.clear();
         line.write(&mut self.line);
         self.packed.write_all(&self.line)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(millisecond: i64) -> Timestamp {
+        Timestamp::from_millisecond(millisecond).expect("a time")
+    }
+
+    /// The time that a restore gives to each write: the first one after it in the file.
+    fn dates(arrivals: &[i64], end: i64) -> Vec<i64> {
+        let mut file = LogFile::after(1, at(0)).expect("a file");
+        for (revision, arrival) in (2..).zip(arrivals) {
+            let mut write = Write::default();
+            write.kv.mod_revision = revision;
+            file.revision(vec![write], at(*arrival)).expect("it is added");
+        }
+        let (_, packed) = file.end(at(end), at(end)).expect("it ends");
+        let text = zstd::decode_all(packed.as_slice()).expect("zstd");
+        let (mut dates, mut writes) = (Vec::new(), 0);
+        for line in String::from_utf8(text).expect("text").lines() {
+            let line: serde_json::Value = serde_json::from_str(line).expect("JSON");
+            match line["time"].as_str().map(|it| it.parse::<Timestamp>().expect("a time")) {
+                Some(time) => dates.resize(writes, time.as_millisecond()),
+                None => writes += 1,
+            }
+        }
+        dates
+    }
+
+    #[test]
+    fn a_write_is_dated_within_a_second_however_long_it_is_quiet_afterwards() {
+        for arrivals in [&[400][..], &[3000], &[100, 900, 1000, 1100, 6000, 6500]] {
+            let dates = dates(arrivals, 10_000);
+            assert_eq!(dates.len(), arrivals.len());
+            for (arrival, date) in arrivals.iter().zip(dates) {
+                assert!((*arrival..arrival + 1000).contains(&date), "{arrival} is dated {date}");
+            }
+        }
     }
 }
