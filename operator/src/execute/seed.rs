@@ -2,18 +2,23 @@
 
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use super::{Executor, WriteFailed, create_rendered, delete_lost, refused};
+use super::{Executor, WriteFailed, create_rendered, refused, write::delete_within};
 use crate::{
     observe::Observed,
-    plan::Seeding,
+    plan::{SeedDeletion, Seeding},
     resources::{
+        FIELD_MANAGER,
         pod::wake_up,
         seed_pod::{FIRST_SEED, InitialCluster, first_seed, limit_patch, seed_pod, seed_pod_name},
         stateful_set::own_claim,
     },
 };
+
+/// Not 0: kubelet 1.34 without `cgroupsPerQOS` can panic when a pod that has just started is force-deleted.
+const GRACE_SECONDS: u32 = 1;
 
 impl Executor<'_> {
     /// Carries out one step of the bootstrap.
@@ -47,8 +52,9 @@ impl Executor<'_> {
                     .await
                     .map(drop)
             }
-            Seeding::Delete { pods } => {
-                let deletions = pods.iter().map(|(ordinal, uid)| self.delete_seed(*ordinal, uid));
+            Seeding::Delete { pods, how } => {
+                let deletions =
+                    pods.iter().map(|(ordinal, uid)| self.delete_seed(*ordinal, uid, *how));
                 try_join_all(deletions).await.map(drop)
             }
             // Writing the status does it.
@@ -81,14 +87,31 @@ impl Executor<'_> {
         }
     }
 
-    /// Deletes without a grace period, so that the member can take the pod's place at once. A seed that still runs does no
-    /// harm: it serves no client, and the member waits for its lock on the database file.
-    async fn delete_seed(&self, ordinal: u32, uid: &str) -> Result<(), WriteFailed> {
-        let name = seed_pod_name(&self.desired.identity, ordinal);
-        match delete_lost::<Pod>(&self.objects(), &name, uid.to_owned()).await {
-            // Another pod has the name by now.
-            Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(()),
-            deleted => deleted.map_err(|source| refused("delete", "Pod", name, source)),
+    /// The members do not wait until the pod is gone. A seed that still runs serves no client, and a member waits for its lock on
+    /// the database file.
+    async fn delete_seed(
+        &self,
+        ordinal: u32,
+        uid: &str,
+        how: SeedDeletion,
+    ) -> Result<(), WriteFailed> {
+        let (pods, name) = (self.objects::<Pod>(), seed_pod_name(&self.desired.identity, ordinal));
+        let (object, request) = (format!("deletion of {name}"), json!([uid, format!("{how:?}")]));
+        // Once in a few seconds: a stale cache may still show the pod, or the API server may refuse each attempt.
+        if self.memory.is_applied(self.cluster, &object, &request, None) {
+            return Ok(());
+        }
+        self.memory.applied(self.cluster, object, &request, None);
+        let grace = if how == SeedDeletion::Forced { 0 } else { GRACE_SECONDS };
+        let mut done = delete_within(&pods, &name, Some(uid.to_owned()), Some(grace)).await;
+        if done.is_ok() && how == SeedDeletion::ForMembers {
+            let patch = Patch::Merge(json!({"metadata": {"uid": uid, "labels": null}}));
+            done = pods.patch(&name, &PatchParams::apply(FIELD_MANAGER), &patch).await.map(drop);
+        }
+        match done {
+            // It is gone, or another pod has the name by now.
+            Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => Ok(()),
+            done => done.map_err(|source| refused("delete", "Pod", name, source)),
         }
     }
 }

@@ -53,7 +53,7 @@ where
     delete_within(objects, name, Some(uid), Some(0)).await
 }
 
-async fn delete_within<K>(
+pub(super) async fn delete_within<K>(
     objects: &Api<K>,
     name: &str,
     uid: Option<String>,

@@ -31,8 +31,8 @@ pub struct SeedView {
     pub failure: Option<String>,
     /// When the last of its containers ended.
     pub ended: Option<Timestamp>,
-    /// Whether it was deleted without a grace period, so that only a finalizer holds it.
-    pub is_force_deleted: bool,
+    /// When its grace period ends, if it is being deleted with one.
+    pub gone_by: Option<Timestamp>,
 }
 
 /// The cluster's seed pods by ordinal.
@@ -51,11 +51,12 @@ fn seed(pod: &Pod) -> SeedView {
     let inputs = pod.annotations().get(SEED_INPUTS).cloned();
     let stripped =
         || format!("its annotation {SEED_INPUTS} was removed: exempt it from admission policies");
+    let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
     SeedView {
         pod: views::pod(pod),
         failure: failure(pod).or_else(|| inputs.is_none().then(stripped)),
         ended: exits(pod).filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0)).max(),
-        is_force_deleted: pod.metadata.deletion_grace_period_seconds == Some(0),
+        gone_by: deleted.filter(|_| pod.metadata.deletion_grace_period_seconds != Some(0)),
         inputs,
     }
 }

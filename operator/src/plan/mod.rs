@@ -74,7 +74,7 @@ pub use question::Question;
 pub use restore::Restoring;
 pub(crate) use rollout::is_made_by_newer;
 pub use rules::rule_names;
-pub use seed::Seeding;
+pub use seed::{SeedDeletion, Seeding};
 pub(crate) use take_back::is_reverting;
 pub use task::{BackupReason, Task};
 pub(crate) use volumes::{are_growing, largest_volume};

@@ -28,6 +28,9 @@ const WAIT_FOR_OTHERS: SignedDuration = SignedDuration::from_secs(10);
 const RETRY_AFTER: SignedDuration = SignedDuration::from_secs(10);
 const RETRY_AT_MOST_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
+/// A pod that is still terminating this long after its grace period is on a node that does not answer.
+const GONE_WITHIN: SignedDuration = SignedDuration::from_secs(30);
+
 /// The next step in the bootstrap of an empty cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seeding {
@@ -59,7 +62,20 @@ pub enum Seeding {
     Delete {
         /// Their UIDs, by ordinal.
         pods: BTreeMap<u32, String>,
+        /// In which way.
+        how: SeedDeletion,
     },
+}
+
+/// How seed pods are deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeedDeletion {
+    /// With a grace period.
+    Graceful,
+    /// The same, and they lose their labels, so that anti-affinity no longer counts them when the members are scheduled.
+    ForMembers,
+    /// Without a grace period, because their node does not answer.
+    Forced,
 }
 
 impl fmt::Display for Seeding {
@@ -71,7 +87,7 @@ impl fmt::Display for Seeding {
             Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
             Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
             Self::Record { .. } => f.write_str("record the cluster ID and the first members"),
-            Self::Delete { pods } => write!(f, "delete {} seed pods", pods.len()),
+            Self::Delete { pods, .. } => write!(f, "delete {} seed pods", pods.len()),
         }
     }
 }
@@ -94,13 +110,19 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 
 /// Deletes all seed pods, if there are any.
 pub(super) fn clean_up(observed: &Observed) -> Option<Seeding> {
-    delete(observed.seeds.iter())
+    let seeds = observed.seeds.iter();
+    match observed.status.cluster_id {
+        Some(_) => delete(seeds, SeedDeletion::ForMembers),
+        None => delete(seeds.filter(|(_, it)| !it.pod.terminating), SeedDeletion::Graceful),
+    }
 }
 
-fn delete<'a>(seeds: impl Iterator<Item = (&'a u32, &'a SeedView)>) -> Option<Seeding> {
-    let seeds = seeds.filter(|(_, seed)| !seed.is_force_deleted);
+fn delete<'a>(
+    seeds: impl Iterator<Item = (&'a u32, &'a SeedView)>,
+    how: SeedDeletion,
+) -> Option<Seeding> {
     let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
-    (!pods.is_empty()).then_some(Seeding::Delete { pods })
+    (!pods.is_empty()).then_some(Seeding::Delete { pods, how })
 }
 
 struct FirstMembers<'a> {
@@ -113,10 +135,13 @@ struct FirstMembers<'a> {
 impl FirstMembers<'_> {
     fn next_step(&self) -> Option<Seeding> {
         let seeds = self.observed.seeds.iter();
-        let useless = seeds.filter(|(ordinal, seed)| self.is_useless(**ordinal, seed));
+        let useless = seeds.clone().filter(|(ordinal, seed)| self.is_useless(**ordinal, seed));
+        let is_overdue = |by| self.now.duration_since(by) >= GONE_WITHIN;
+        let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
         self.record()
             .or_else(|| self.limit())
-            .or_else(|| delete(useless))
+            .or_else(|| delete(useless, SeedDeletion::Graceful))
+            .or_else(|| delete(stuck, SeedDeletion::Forced))
             .or_else(|| self.resync())
             .or_else(|| self.create())
     }
@@ -160,7 +185,9 @@ impl FirstMembers<'_> {
     /// The seed pods that have created their data directory.
     fn seeded(&self) -> impl Iterator<Item = (u32, &SeedView)> {
         let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
-        seeds.filter(|(ordinal, seed)| seed.pod.ready && self.is_current(*ordinal, seed))
+        seeds.filter(|(ordinal, seed)| {
+            seed.pod.ready && !seed.pod.terminating && self.is_current(*ordinal, seed)
+        })
     }
 
     /// The PVC of a first member, unless it is being deleted.
@@ -177,7 +204,7 @@ impl FirstMembers<'_> {
     fn is_useless(&self, ordinal: u32, seed: &SeedView) -> bool {
         let is_outdated = seed.inputs.is_some() && !self.is_current(ordinal, seed);
         let has_failed = seed.failure.is_some() && self.may_retry(ordinal, seed);
-        is_outdated || has_failed || seed.pod.terminating
+        (is_outdated || has_failed) && !seed.pod.terminating
     }
 
     /// The pause grows with the time that the bootstrap has taken.

@@ -57,7 +57,7 @@ fn the_cluster_id_is_recorded_before_any_member_exists_and_no_file_says_new() {
                 sleep(Duration::from_millis(10)).await;
             }
             let members: Vec<String> = (0..size).map(|it| format!("demo-{it}")).collect();
-            assert_eq!(pod_names(&stage).await, members);
+            stage.until("only members", async || pod_names(&stage).await == members).await;
         })
         .expect("the simulation ends");
     }

@@ -109,7 +109,7 @@ mod tests {
         let (span, bytes) = file.end(now, later).expect("memory");
         assert_eq!((span.first, span.last, span.until), (7, 8, now));
         let [first, second] = writes.map(Line::Write);
-        let expected = vec![Line::Time(now), first, second, Line::Time(later)];
+        let expected = vec![Line::Time(now), first, second, Line::Time(now), Line::Time(later)];
         assert_eq!(read(bytes.clone()).await.expect("a whole file"), expected);
         for length in [0, 1, bytes.len() / 2, bytes.len() - 1] {
             let cut = read(bytes[..length].to_vec()).await;

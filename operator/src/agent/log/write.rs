@@ -108,6 +108,7 @@ impl LogFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::database::KeyValue;
 
     fn at(millisecond: i64) -> Timestamp {
         Timestamp::from_millisecond(millisecond).expect("a time")
@@ -117,8 +118,8 @@ mod tests {
     fn dates(arrivals: &[i64], end: i64) -> Vec<i64> {
         let mut file = LogFile::after(1, at(0)).expect("a file");
         for (revision, arrival) in (2..).zip(arrivals) {
-            let mut write = Write::default();
-            write.kv.mod_revision = revision;
+            let kv = KeyValue { mod_revision: revision, ..KeyValue::default() };
+            let write = Write { is_deletion: false, kv };
             file.revision(vec![write], at(*arrival)).expect("it is added");
         }
         let (_, packed) = file.end(at(end), at(end)).expect("it ends");
