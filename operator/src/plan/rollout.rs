@@ -170,11 +170,9 @@ pub(super) fn advance(cluster: &Cluster<'_>, now: Timestamp) -> Step {
             decided => decided,
         };
     }
-    let handover = moves::hand_over(cluster, ordinal, member.id);
-    match handover.or_else(|| moves::pass_to_external(cluster, ordinal)) {
-        Some(action) => Step::Act(action),
-        None => wait("no other voter can take over leadership".to_owned()),
-    }
+    moves::hand_over(cluster, ordinal, member.id)
+        .or_else(|| moves::pass_to_external(cluster, ordinal))
+        .map_or_else(|| wait("no other voter can take over leadership".to_owned()), Step::Act)
 }
 
 /// Why members do not follow a new release of the operator yet.

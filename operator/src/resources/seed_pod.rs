@@ -57,8 +57,8 @@ pub struct InitialCluster {
 impl InitialCluster {
     /// The cluster to seed on PVCs that have these [`FIRST_SEED`] annotations, and this [`SEED_LIMIT`].
     ///
-    /// After an edit or a limit, a volume may have a data directory for another member list or etcd version, or one that an interrupted
-    /// seed left incomplete. Another token gives other member IDs, and with them new directories.
+    /// After an edit or a limit, a volume may have a data directory for another member list or etcd version, or one that an
+    /// interrupted seed left incomplete. Another token gives other member IDs, and with them new directories.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut annotations: impl Iterator<Item = Option<&'a str>>,
