@@ -5,7 +5,11 @@
 //! what it had not synced, and nothing else.
 //! Deliberately does not know: raft's rules, who mounts the disk.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use object_store::memory::InMemory;
 use parking_lot::Mutex;
@@ -30,6 +34,8 @@ struct Content {
     files: Arc<InMemory>,
     sync_time: Duration,
     is_full: bool,
+    /// The processes that hold the lock of a database file, by data dir.
+    locks: BTreeMap<String, Weak<()>>,
 }
 
 /// What an etcd data dir holds.
@@ -86,6 +92,7 @@ impl Disk {
             files: Arc::default(),
             sync_time: SYNC_TIME,
             is_full: false,
+            locks: BTreeMap::new(),
         };
         Self { inner: Arc::new(Mutex::new(content)), folder: String::new() }
     }
@@ -101,6 +108,7 @@ impl Disk {
     pub fn erase(&self) {
         let mut content = self.inner.lock();
         content.dirs.clear();
+        content.locks.clear();
         content.files = Arc::default();
     }
 
@@ -118,7 +126,9 @@ impl Disk {
 
     /// Deletes the data dir at `path` relative to the mount.
     pub fn delete_data_dir(&self, path: &str) {
-        self.inner.lock().dirs.remove(path);
+        let mut content = self.inner.lock();
+        content.dirs.remove(path);
+        content.locks.remove(path);
     }
 
     /// Damages every write-ahead log on it: the next start fails its checksum.
@@ -165,6 +175,7 @@ impl Disk {
             files: Arc::new(content.files.fork()),
             sync_time: SYNC_TIME,
             is_full: false,
+            locks: BTreeMap::new(),
         };
         Self { inner: Arc::new(Mutex::new(copy)), folder: self.folder.clone() }
     }
@@ -240,6 +251,17 @@ impl Dir {
             )
     }
 
+    /// Takes the lock on the database file, unless another process has it. It is held for as long as the result lives.
+    pub(super) fn try_lock(&self) -> Option<Arc<()>> {
+        let mut content = self.disk.inner.lock();
+        let holder = content.locks.entry(self.path.clone()).or_default();
+        (holder.strong_count() == 0).then(|| {
+            let lock = Arc::new(());
+            *holder = Arc::downgrade(&lock);
+            lock
+        })
+    }
+
     pub(super) fn read(&self) -> DataDir {
         self.disk.inner.lock().dirs.get(&self.path).cloned().unwrap_or_default()
     }
@@ -290,5 +312,16 @@ mod tests {
         let identity = Some(Identity { member: 1, cluster: 2 });
         Dir::locate(&disks, "/var/lib/etcd").create(DataDir { identity, ..DataDir::default() });
         assert!(disk.is_empty());
+    }
+
+    #[test]
+    fn one_process_at_a_time_has_a_data_dir() {
+        let disks = BTreeMap::from([("/var/lib/etcd".to_owned(), Disk::new())]);
+        let lock = |path| Dir::locate(&disks, path).try_lock();
+        let held = lock("/var/lib/etcd/a").expect("it is free");
+        assert!(lock("/var/lib/etcd/a").is_none());
+        assert!(lock("/var/lib/etcd/b").is_some());
+        drop(held);
+        assert!(lock("/var/lib/etcd/a").is_some());
     }
 }

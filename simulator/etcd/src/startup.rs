@@ -35,6 +35,9 @@ use super::{
 /// From exec to the first system call of interest.
 const EXEC: Duration = Duration::from_millis(30);
 
+/// How often bbolt tries again to lock a file (`flockRetryTimeout`).
+const LOCK_RETRY: Duration = Duration::from_millis(50);
+
 /// Why a start failed.
 #[derive(Debug)]
 enum Failed {
@@ -73,7 +76,10 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
     process
         .trace(format_args!("starts: etcd {version} {}", argv.get(1..).unwrap_or(&[]).join(" ")));
     let dir = Dir::locate(&disks, &config.data_dir);
-    let starting = start(&process, config, version, seed, dir);
+    let starting = async {
+        let lock = lock(&dir).await;
+        start(&process, config, version, seed, dir).await.map(|server| (server, lock))
+    };
     let started = tokio::select! {
         biased;
         // Go's own handler ends a process that has not installed one; as PID 1 with status 2.
@@ -81,7 +87,7 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
         started = starting => started,
     };
     match started {
-        Ok(server) => {
+        Ok((server, _lock)) => {
             process.terminated().await;
             server.shut_down().await;
         }
@@ -102,6 +108,16 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
             process.log(level, message, &[("error", &error)]);
             process.log(Level::Fatal, "discovery failed", &[("error", &error)]);
             process.exit(1);
+        }
+    }
+}
+
+/// Waits until no other process has the data dir, as etcd does when it opens its database.
+async fn lock(dir: &Dir) -> Arc<()> {
+    loop {
+        match dir.try_lock() {
+            Some(lock) => return lock,
+            None => sleep(LOCK_RETRY).await,
         }
     }
 }
