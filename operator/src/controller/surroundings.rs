@@ -95,7 +95,10 @@ impl Surroundings<'_> {
         if !observed.backups.as_ref().is_some_and(follows) {
             observed.unwanted_follower = self.stores.follower(identity);
         }
-        observed.strangers = strangers(kube, self.desired, live, self.is_ours).await?;
+        // None of these objects is written during seeding, and asking for each takes a request.
+        if !is_seeding(observed) {
+            observed.strangers = strangers(kube, self.desired, live, self.is_ours).await?;
+        }
         let missing = missing_pods(live, observed, now);
         if !missing.is_empty() {
             let found = foreign_pods(kube, identity, &missing).await;
@@ -198,12 +201,19 @@ fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<
     missing.collect()
 }
 
+/// Whether the operator has created PVCs for a cluster that has no ID yet.
+fn is_seeding(observed: &Observed) -> bool {
+    observed.status.cluster_id.is_none()
+        && observed.restore.is_none()
+        && observed.others.host.is_none()
+        && observed.claims.values().any(|claim| claim.first_seed.is_some())
+}
+
 /// Names of the seed pods that the operator has had time to create.
 fn missing_seeds(identity: &Identity, observed: &Observed, now: Timestamp) -> Vec<String> {
     let missing = observed.claims.iter().filter(|(ordinal, claim)| {
         let had_time = claim.created.is_some_and(|it| now.duration_since(it) >= PODS_MADE_WITHIN);
-        let is_seeding = observed.status.cluster_id.is_none() && claim.first_seed.is_some();
-        is_seeding && had_time && !observed.seeds.contains_key(ordinal)
+        is_seeding(observed) && had_time && !observed.seeds.contains_key(ordinal)
     });
     missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
 }
