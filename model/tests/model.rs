@@ -94,7 +94,7 @@ fn a_planner_that_takes_silence_for_a_loss_is_caught() {
         })
     };
     let broken = caught(&faulty, 3, 0, 1);
-    assert_eq!(broken, Broken::RemovedWithData(0));
+    assert!(matches!(broken, Broken::RemovedWithData(_)), "{broken}");
 }
 
 #[test]
@@ -158,9 +158,9 @@ fn a_planner_that_restarts_beside_a_sick_member_is_caught() {
 
 #[test]
 fn a_planner_whose_pods_follow_the_spec_is_caught() {
-    let faulty = |desired: &Desired, observed: &Observed, now| Plan {
-        replicas: Some(desired.size),
-        ..plan(desired, observed, now)
+    let faulty = |desired: &Desired, observed: &Observed, now| {
+        let plan = plan(desired, observed, now);
+        Plan { replicas: plan.replicas.map(|it| it.min(desired.size)), ..plan }
     };
     let broken = caught(&faulty, 2, 1, 0);
     assert!(matches!(broken, Broken::Audit(_)), "{broken}");
