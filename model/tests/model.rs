@@ -160,7 +160,8 @@ fn a_planner_that_restarts_beside_a_sick_member_is_caught() {
 fn a_planner_whose_pods_follow_the_spec_is_caught() {
     let faulty = |desired: &Desired, observed: &Observed, now| {
         let plan = plan(desired, observed, now);
-        Plan { replicas: plan.replicas.map(|it| it.min(desired.size)), ..plan }
+        let once_known = observed.membership.members().map(|_| desired.size);
+        Plan { replicas: once_known.or(plan.replicas), ..plan }
     };
     let broken = caught(&faulty, 2, 1, 0);
     assert!(matches!(broken, Broken::Audit(_)), "{broken}");
