@@ -271,7 +271,7 @@ actions:
 prefixes:
   - reaches: end a wait of new members for each other
     spec: {size: 5, version: "3.5.21"}
-    lines: [wait 800ms, pause member 3 for 6s, pause member 4 for 6s, wait 15s]
+    lines: [wait 2600ms, pause member 3 for 6s, pause member 4 for 6s, wait 15s]
   - reaches: restart pods that are in the way of a member's
     spec: {size: 5, version: "3.5.26", image: null, maintenance: null}
     lines:
