@@ -95,18 +95,19 @@ impl Surroundings<'_> {
         if !observed.backups.as_ref().is_some_and(follows) {
             observed.unwanted_follower = self.stores.follower(identity);
         }
-        // None of these objects is written during seeding, and asking for each takes a request.
-        if !is_seeding(observed) {
-            observed.strangers = strangers(kube, self.desired, live, self.is_ours).await?;
-        }
+        // The cluster's other objects are not written during seeding, and asking for each takes a request.
+        observed.strangers = match has_unrecorded_seeds(observed) {
+            true => {
+                let missing = missing_seeds(identity, observed, now);
+                foreign_pods_named(kube, identity, missing).await.unwrap_or_default()
+            }
+            false => strangers(kube, self.desired, live, self.is_ours).await?,
+        };
         let missing = missing_pods(live, observed, now);
         if !missing.is_empty() {
             let found = foreign_pods(kube, identity, &missing).await;
             observed.strangers.extend(found.unwrap_or_default());
         }
-        let seeds =
-            foreign_pods_named(kube, identity, missing_seeds(identity, observed, now)).await;
-        observed.strangers.extend(seeds.unwrap_or_default());
         let may_be_made =
             observed.strangers.is_empty() && self.may_be_made(live, observed, &missing, now).await;
         if gives_a_learner_up(observed, now) {
@@ -202,7 +203,7 @@ fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<
 }
 
 /// Whether the operator has created PVCs for a cluster that has no ID yet.
-fn is_seeding(observed: &Observed) -> bool {
+fn has_unrecorded_seeds(observed: &Observed) -> bool {
     observed.status.cluster_id.is_none()
         && observed.restore.is_none()
         && observed.others.host.is_none()
@@ -213,7 +214,7 @@ fn is_seeding(observed: &Observed) -> bool {
 fn missing_seeds(identity: &Identity, observed: &Observed, now: Timestamp) -> Vec<String> {
     let missing = observed.claims.iter().filter(|(ordinal, claim)| {
         let had_time = claim.created.is_some_and(|it| now.duration_since(it) >= PODS_MADE_WITHIN);
-        is_seeding(observed) && had_time && !observed.seeds.contains_key(ordinal)
+        had_time && !observed.seeds.contains_key(ordinal)
     });
     missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
 }

@@ -96,7 +96,7 @@ impl Executor<'_> {
         how: SeedDeletion,
     ) -> Result<(), WriteFailed> {
         let (pods, name) = (self.objects::<Pod>(), seed_pod_name(&self.desired.identity, ordinal));
-        let (object, request) = (format!("deletion of {name}"), json!([uid, format!("{how:?}")]));
+        let (object, request) = (format!("deletion of {name}"), json!([uid, how as u8]));
         // Once in a few seconds: a stale cache may still show the pod, or the API server may refuse each attempt.
         if self.memory.is_applied(self.cluster, &object, &request, None) {
             return Ok(());

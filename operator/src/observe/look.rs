@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     Connections, Host, Membership, Observed, PodView, corruption::corruption, foreign, others,
+    seeds,
 };
 use crate::{
     agent::SAVED_REVISION,
@@ -32,6 +33,7 @@ pub async fn observe(
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Observed {
+    seeds::probe(&mut observed.seeds, dial).await;
     observed.status.guest |= others::is_guest_pruned(identity, &observed);
     let (reports, answers) = futures::join!(
         reports(identity, &observed, dial, connections),
@@ -126,7 +128,7 @@ async fn metrics<const N: usize>(
 }
 
 /// Entries that a member has applied. After a restart these are all that it knows to be agreed on.
-const APPLIED: &str = "etcd_server_proposals_applied_total";
+pub(super) const APPLIED: &str = "etcd_server_proposals_applied_total";
 /// The revision of its store.
 const REVISION: &str = "etcd_debugging_mvcc_current_revision";
 /// Databases that are on their way to a member.

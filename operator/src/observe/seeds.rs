@@ -2,30 +2,42 @@
 
 use std::{borrow::Borrow, collections::BTreeMap};
 
+use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
+use tokio::time::timeout;
 
-use super::{PodView, views};
+use super::{
+    PodView,
+    look::{APPLIED, STRAGGLER_WITHIN},
+    views,
+};
 use crate::{
     api::MAX_SIZE,
-    identity::Identity,
+    backend::Dial,
+    identity::{Identity, METRICS_PORT},
     last_words::LastWords,
+    page::{labelled, metric},
     resources::{
         pod::CONTAINER,
-        seed_pod::{SEED_INPUTS, seed_pod_name},
+        seed_pod::{SEED_INPUTS, member_id, seed_pod_name},
     },
 };
 
 /// Characters of a container's last log line that a condition quotes.
 const LONGEST_CAUSE: usize = 300;
 
-/// What matters of a seed pod.
+/// The state of a seed pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeedView {
-    /// The pod. Its container is ready once the data directory exists.
+    /// The pod.
     pub pod: PodView,
-    /// What it was rendered from.
+    /// The ID of the member whose data directory it creates.
+    pub member: Option<u64>,
+    /// Whether the data directory exists, according to the readiness probe or to etcd's metrics.
+    pub has_data: bool,
+    /// The cluster ID and the PVC that it was created for.
     pub inputs: Option<String>,
     /// Why it is of no use. It is never restarted.
     pub failure: Option<String>,
@@ -52,13 +64,37 @@ fn seed(pod: &Pod) -> SeedView {
     let stripped =
         || format!("its annotation {SEED_INPUTS} was removed: exempt it from admission policies");
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
+    let view = views::pod(pod);
     SeedView {
-        pod: views::pod(pod),
-        failure: failure(pod).or_else(|| inputs.is_none().then(stripped)),
+        member: member_id(pod),
+        has_data: view.ready,
+        pod: view,
+        // etcd exits with an error when its pod is deleted.
+        failure: failure(pod)
+            .or_else(|| inputs.is_none().then(stripped))
+            .filter(|_| deleted.is_none()),
         ended: exits(pod).filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0)).max(),
         gone_by: deleted.filter(|_| pod.metadata.deletion_grace_period_seconds != Some(0)),
         inputs,
     }
+}
+
+/// Reads the metrics of seeds that run but are not ready yet. The kubelet's probe would take up to a second longer.
+pub(super) async fn probe(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) {
+    let starting = seeds.values_mut().filter(|seed| seed.pod.runs_on() && !seed.has_data);
+    join_all(starting.map(async |seed| {
+        let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };
+        let page = timeout(STRAGGLER_WITHIN, dial.page(ip, METRICS_PORT, "/metrics")).await;
+        seed.has_data = page.is_ok_and(|page| page.is_ok_and(|it| has_bootstrapped(&it, member)));
+    }))
+    .await;
+}
+
+/// Whether these metrics are from this member, and it has saved the initial membership. With `hostNetwork`, another etcd on the
+/// node may answer.
+fn has_bootstrapped(metrics: &str, member: u64) -> bool {
+    labelled(metrics, "etcd_server_id", &format!("server_id=\"{member:x}\"")).is_some()
+        && metric(metrics, APPLIED).is_some_and(|entries| entries > 0)
 }
 
 /// The containers that have ended, by name.
@@ -85,4 +121,34 @@ fn failure(pod: &Pod) -> Option<String> {
         None => last_line.chars().take(LONGEST_CAUSE).collect(),
     };
     Some(format!("container {name} exited with code {}: {cause}", exit.exit_code))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn metrics_count_only_from_the_seed_itself_once_it_has_applied_an_entry() {
+        let metrics =
+            |id, applied| format!("etcd_server_id{{server_id=\"{id}\"}} 1\n{APPLIED} {applied}\n");
+        assert!(has_bootstrapped(&metrics("a1", 3), 0xa1));
+        assert!(!has_bootstrapped(&metrics("a1", 0), 0xa1));
+        assert!(!has_bootstrapped(&metrics("b2", 3), 0xa1));
+    }
+
+    #[test]
+    fn a_seed_that_exits_because_it_is_deleted_has_not_failed() {
+        let exited = json!({
+            "name": CONTAINER, "image": "etcd", "imageID": "", "ready": false, "restartCount": 0,
+            "state": {"terminated": {"exitCode": 2}},
+        });
+        let failure = |metadata| {
+            let pod = json!({"metadata": metadata, "status": {"containerStatuses": [exited]}});
+            seed(&serde_json::from_value(pod).expect("a pod")).failure
+        };
+        assert!(failure(json!({})).is_some_and(|it| it.contains("code 2")));
+        assert_eq!(failure(json!({"deletionTimestamp": "2026-12-20T06:00:00Z"})), None);
+    }
 }

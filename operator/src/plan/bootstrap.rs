@@ -61,7 +61,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 }
 
 /// Whether the plan still needs the seed pods.
-pub(super) fn is_seeding(plan: &Plan, observed: &Observed) -> bool {
+pub(super) fn needs_seeds(plan: &Plan, observed: &Observed) -> bool {
     let has_members = observed.status.cluster_id.is_some() || plan.replicas.is_some();
     !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
 }

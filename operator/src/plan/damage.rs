@@ -78,9 +78,12 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     let silent = |at_least| {
         let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
         // A first member has a seeded volume before it has ever answered.
-        let is_seeded = before.is_some_and(|it| it.volume.is_some() && it.version.is_none());
-        let since =
-            since.or(observed.pods.get(&ordinal).filter(|_| is_seeded).and_then(|it| it.created));
+        let never_answered = before.is_some_and(|it| it.volume.is_some() && it.version.is_none());
+        let since = since.or(observed
+            .pods
+            .get(&ordinal)
+            .filter(|_| never_answered)
+            .and_then(|it| it.created));
         since.is_some_and(|since| now.duration_since(since) >= at_least)
     };
     let held = observed.pods.get(&ordinal).is_some_and(holds_its_volume);

@@ -131,7 +131,7 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
     let mut plan = for_members(desired, observed, now);
-    if !bootstrap::is_seeding(&plan, observed) {
+    if !bootstrap::needs_seeds(&plan, observed) {
         plan.seeding = seed::clean_up(observed);
     }
     let mut tasks = backups::tasks(desired, observed, &plan, now);

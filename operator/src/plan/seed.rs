@@ -186,7 +186,7 @@ impl FirstMembers<'_> {
     fn seeded(&self) -> impl Iterator<Item = (u32, &SeedView)> {
         let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
         seeds.filter(|(ordinal, seed)| {
-            seed.pod.ready && !seed.pod.terminating && self.is_current(*ordinal, seed)
+            seed.has_data && !seed.pod.terminating && self.is_current(*ordinal, seed)
         })
     }
 

@@ -263,10 +263,8 @@ fn reader(desired: &Desired, size: Option<i64>) -> Value {
         // An alarm that it raised would be in the snapshot.
         "--quota-backend-bytes=-1".to_owned(),
     ];
-    let nowhere = "http://127.0.0.1:1";
     let proxies =
-        [("HTTP_PROXY", nowhere), ("HTTPS_PROXY", nowhere), ("NO_PROXY", ""), ("no_proxy", "")];
-    let proxies = proxies.map(|(name, value)| json!({"name": name, "value": value}));
+        super::seed_pod::NO_ROUTE.map(|(name, value)| json!({"name": name, "value": value}));
     let mut resources = with_room(&desired.resources, size);
     // It runs beside the container that restores, which asks for as much as a member already.
     let requests = resources.requests.get_or_insert_default();

@@ -17,7 +17,7 @@ use crate::{
     api::flag_lines,
     desired::Desired,
     etcd::Member,
-    identity::{DATA_MOUNT, Identity, METRICS_PORT, data_dir},
+    identity::{Identity, METRICS_PORT, data_dir, member_of_data_dir},
 };
 
 const EXISTING: &str = "initial-cluster-state: existing";
@@ -70,7 +70,7 @@ fn files_with(
     let (identity, files) = (&desired.identity, Files::of(desired));
     let urls = others.iter().flat_map(|it| it.peer_urls.iter().map(|url| (it.id, url)));
     let others = urls.map(|(id, url)| format!("{id:x}={url}"));
-    let ours = Some(initial_cluster(identity, members.keys())).filter(|it| !it.is_empty());
+    let ours = Some(initial_cluster(identity, members.keys().copied())).filter(|it| !it.is_empty());
     let everybody = ours.into_iter().chain(others).collect::<Vec<_>>().join(",");
     let file = |(ordinal, id): (&u32, &u64)| {
         let file = if started.contains(ordinal) {
@@ -231,9 +231,7 @@ pub fn forces_new_cluster(file: &str) -> bool {
 /// The ID of the member that a file is for, read from the name of its data dir.
 #[must_use]
 pub fn member_id(file: &str) -> Option<u64> {
-    let dir = setting(file, "data-dir")?;
-    let id = dir.strip_prefix(DATA_MOUNT)?.strip_prefix('/')?;
-    u64::from_str_radix(id, 16).ok()
+    member_of_data_dir(setting(file, "data-dir")?)
 }
 
 /// Where the others reach the member that a file is for.
@@ -252,12 +250,13 @@ fn setting<'a>(file: &'a str, key: &str) -> Option<&'a str> {
     file.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
 }
 
-fn initial_cluster<'a>(identity: &Identity, ordinals: impl IntoIterator<Item = &'a u32>) -> String {
-    let entries: Vec<String> = ordinals
-        .into_iter()
-        .map(|o| format!("{}={}", identity.member(*o), identity.peer_url(*o)))
-        .collect();
-    entries.join(",")
+/// The value of etcd's `initial-cluster` for these members.
+pub(super) fn initial_cluster(
+    identity: &Identity,
+    ordinals: impl IntoIterator<Item = u32>,
+) -> String {
+    let entry = |ordinal| format!("{}={}", identity.member(ordinal), identity.peer_url(ordinal));
+    ordinals.into_iter().map(entry).collect::<Vec<_>>().join(",")
 }
 
 /// The lines that are the same for every member and take effect with its next start.
@@ -320,7 +319,7 @@ impl<'a> Files<'a> {
     fn of_started(&self, ordinal: u32, id: u64) -> String {
         let identity = &self.desired.identity;
         let name = identity.member(ordinal);
-        let itself = initial_cluster(identity, [&ordinal]);
+        let itself = initial_cluster(identity, [ordinal]);
         self.file(ordinal, id, &name, &itself, EXISTING)
     }
 

@@ -7,12 +7,13 @@
 //! It runs etcd rather than `etcdutl`, because some etcd images lack that program, and because it has to keep running: the
 //! scheduler ignores finished pods when it applies anti-affinity.
 
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use super::{agent_template::never_ready, annotated, metadata_of_members, pod};
+use super::{agent_template::never_ready, annotated, member_config, metadata_of_members, pod};
 use crate::{
     desired::Desired,
-    identity::{Identity, METRICS_PORT, cluster_id, data_dir},
+    identity::{Identity, METRICS_PORT, cluster_id, data_dir, member_of_data_dir},
 };
 
 /// The annotation of a PVC with the size and pod template that it was created for.
@@ -27,8 +28,15 @@ pub(crate) const SEED_INPUTS: &str = "etcd.etcd.io/seed-inputs";
 /// The loopback address, on a port that the kernel chooses.
 const UNREACHABLE: &str = "http://127.0.0.1:0";
 
-/// A proxy on a closed port, which keeps etcd from dialing its peers. Since 3.5.6, etcd also needs no DNS to bootstrap.
-const NO_ROUTE: &str = "http://127.0.0.1:1";
+/// Environment variables that name a proxy on a closed port, which keeps etcd from dialing its peers.
+pub(super) const NO_ROUTE: [(&str, &str); 4] = [
+    ("HTTP_PROXY", "http://127.0.0.1:1"),
+    ("HTTPS_PROXY", "http://127.0.0.1:1"),
+    ("NO_PROXY", ""),
+    ("no_proxy", ""),
+];
+
+const DATA_DIR_FLAG: &str = "--data-dir=";
 
 /// Name of the seed pod for a member. It does not end in a number, so it cannot be the name of another cluster's member.
 pub(crate) fn seed_pod_name(identity: &Identity, ordinal: u32) -> String {
@@ -45,7 +53,7 @@ pub(crate) fn limit_patch(desired: &Desired, uid: &str, revision: &str, members:
     annotated(uid, revision, json!({SEED_LIMIT: format!("{members}/{}", first_seed(desired))}))
 }
 
-/// What all seed pods of one attempt agree on.
+/// The first members of a new cluster. All seed pods of one attempt have the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialCluster {
     /// The number of first members.
@@ -71,6 +79,11 @@ impl InitialCluster {
         let is_first = members == desired.size && annotations.all(|it| it == Some(&spec));
         let token = if is_first { uid.clone() } else { format!("{uid}-{members}-{spec}") };
         Self { members, token }
+    }
+
+    /// The cluster that a restore creates for a new EtcdCluster.
+    pub(crate) fn restored(identity: &Identity, backup: &str) -> Self {
+        Self { members: 1, token: identity.restored_token(backup, None) }
     }
 
     pub(crate) fn member_id(&self, identity: &Identity, ordinal: u32) -> u64 {
@@ -117,6 +130,14 @@ pub(crate) fn seed_pod(
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
+/// The ID of the member whose data directory this seed pod creates.
+pub(crate) fn member_id(seed: &Pod) -> Option<u64> {
+    let containers = seed.spec.iter().flat_map(|spec| &spec.containers);
+    let mut arguments =
+        containers.filter(|it| it.name == pod::CONTAINER).flat_map(|it| it.args.iter().flatten());
+    member_of_data_dir(arguments.find_map(|it| it.strip_prefix(DATA_DIR_FLAG))?)
+}
+
 /// Adds the PVC, as the StatefulSet controller would. The members' ConfigMap does not exist yet.
 fn add_volumes(spec: &mut Value, identity: &Identity, ordinal: u32) {
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
@@ -128,11 +149,10 @@ fn add_volumes(spec: &mut Value, identity: &Identity, ordinal: u32) {
 }
 
 fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
-    let proxies =
-        [("HTTP_PROXY", NO_ROUTE), ("HTTPS_PROXY", NO_ROUTE), ("NO_PROXY", ""), ("no_proxy", "")];
+    // Since 3.5.6, etcd needs neither its peers nor DNS to bootstrap.
     if let Some(variables) = etcd["env"].as_array_mut() {
-        variables.retain(|it| proxies.iter().all(|(name, _)| it["name"] != *name));
-        variables.extend(proxies.map(|(name, value)| json!({"name": name, "value": value})));
+        variables.retain(|it| NO_ROUTE.iter().all(|(name, _)| it["name"] != *name));
+        variables.extend(NO_ROUTE.map(|(name, value)| json!({"name": name, "value": value})));
     }
     // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a configuration file.
     if let Some(fields) = etcd.as_object_mut() {
@@ -155,12 +175,11 @@ fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
 }
 
 fn arguments(identity: &Identity, cluster: &InitialCluster, ordinal: u32) -> Vec<String> {
-    let peers =
-        (0..cluster.members).map(|it| format!("{}={}", identity.member(it), identity.peer_url(it)));
+    let peers = member_config::initial_cluster(identity, 0..cluster.members);
     vec![
         format!("--name={}", identity.member(ordinal)),
-        format!("--data-dir={}", data_dir(cluster.member_id(identity, ordinal))),
-        format!("--initial-cluster={}", peers.collect::<Vec<_>>().join(",")),
+        format!("{DATA_DIR_FLAG}{}", data_dir(cluster.member_id(identity, ordinal))),
+        format!("--initial-cluster={peers}"),
         "--initial-cluster-state=new".to_owned(),
         format!("--initial-cluster-token={}", cluster.token),
         format!("--initial-advertise-peer-urls={}", identity.peer_url(ordinal)),

@@ -15,6 +15,8 @@ pub(super) fn metrics(server: &Arc<Server>) -> String {
         let _ = writeln!(text, "# TYPE {name} gauge\n{name} {}", numeral(value));
     }
     let local = server.look(Member::id);
+    let _ =
+        writeln!(text, "# TYPE etcd_server_id gauge\netcd_server_id{{server_id=\"{local:x}\"}} 1");
     for (remote, is_connected) in server.peers().connections() {
         let (name, value) = ("etcd_network_active_peers", i64::from(is_connected));
         let _ = writeln!(text, "{name}{{Local=\"{local:x}\",Remote=\"{remote:x}\"}} {value}");
