@@ -20,11 +20,31 @@ use crate::{
     agent::SAVED_REVISION,
     backend::Dial,
     causes::chain,
-    etcd::{Database, MemberReport, WANTS_LOGIN},
+    etcd::{CallFailed, Database, MemberReport, WANTS_LOGIN},
     identity::{Identity, METRICS_PORT},
     page::metric,
     resources::follow_pod,
 };
+
+/// Why a member did not report its status.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum NoAnswer {
+    #[error("{WANTS_LOGIN}")]
+    LoginRequired,
+    #[error("no answer in time")]
+    Timeout,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<CallFailed> for NoAnswer {
+    fn from(failed: CallFailed) -> Self {
+        match failed {
+            CallFailed::WantsLogin => Self::LoginRequired,
+            other => Self::Failed(chain(&other)),
+        }
+    }
+}
 
 /// Asks every member of the picture for its own word, and one of them for the membership.
 pub async fn observe(
@@ -44,28 +64,23 @@ pub async fn observe(
             connections
         ),
     );
-    for (ordinal, answer) in reports {
-        let report = answer.map(|(report, database)| {
-            observed.databases.insert(ordinal, database);
-            report
-        });
-        observed.reports.insert(ordinal, report);
-    }
+    let locked = record_reports(&mut observed, reports);
+    let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
     // A Service of theirs may lead here by now.
     let ours: BTreeSet<u64> = observed.reports.values().flatten().map(|it| it.member_id).collect();
     let is_theirs = |answer: &Result<MemberReport, _>| {
         answer.as_ref().map_or(true, |it| !ours.contains(&it.member_id))
     };
-    observed.others.answers = answers.into_iter().filter(|(_, it)| is_theirs(it)).collect();
+    observed.others.answers = answers.filter(|(_, it)| is_theirs(it)).collect();
     let all_ask = observed.stateful_set.as_ref().is_some_and(|set| set.asks_for_restarts);
     for pod in observed.pods.values_mut() {
         pod.misconfigured = connections.is_locked(pod);
         pod.restart_asked &= !all_ask;
     }
     observed.recall_first_member();
-    observed.membership = membership(&observed, dial, connections).await;
+    observed.membership = membership(&observed, &locked, dial, connections).await;
     while foreign::discard(identity, &mut observed) {
-        observed.membership = membership(&observed, dial, connections).await;
+        observed.membership = membership(&observed, &locked, dial, connections).await;
     }
     observed.corruption = corruption(&observed, dial, connections).await;
     let unreached = others::unreached(identity, &observed, dial, connections).await;
@@ -92,6 +107,25 @@ pub async fn observe(
         }
     }
     observed
+}
+
+/// Adds the members' answers. Returns the ordinals of those that require a login.
+fn record_reports(
+    observed: &mut Observed,
+    reports: BTreeMap<u32, Result<(MemberReport, Database), NoAnswer>>,
+) -> Vec<u32> {
+    let mut locked = Vec::new();
+    for (ordinal, answer) in reports {
+        if answer.as_ref().is_err_and(|why| *why == NoAnswer::LoginRequired) {
+            locked.push(ordinal);
+        }
+        let report = answer.map(|(report, database)| {
+            observed.databases.insert(ordinal, database);
+            report
+        });
+        observed.reports.insert(ordinal, report.map_err(|why| why.to_string()));
+    }
+    locked
 }
 
 /// Asks the pod of the continuous backup for the last revision that it has stored.
@@ -148,7 +182,7 @@ async fn reports(
     observed: &Observed,
     dial: &dyn Dial,
     connections: &Connections,
-) -> BTreeMap<u32, Result<(MemberReport, Database), String>> {
+) -> BTreeMap<u32, Result<(MemberReport, Database), NoAnswer>> {
     let began = Instant::now();
     let with_address = observed.pods.iter().filter(|(_, pod)| pod.ip.is_some());
     let mut silent: BTreeMap<u32, &PodView> = with_address.map(|(o, pod)| (*o, pod)).collect();
@@ -173,7 +207,7 @@ async fn reports(
     }
     for (ordinal, pod) in silent {
         connections.forget(pod);
-        reports.insert(ordinal, Err("no answer in time".to_owned()));
+        reports.insert(ordinal, Err(NoAnswer::Timeout));
     }
     reports
 }
@@ -193,15 +227,13 @@ async fn report(
     dial: &dyn Dial,
     connections: &Connections,
     pod: &PodView,
-) -> Result<(MemberReport, Database), String> {
+) -> Result<(MemberReport, Database), NoAnswer> {
     let asked = async {
-        let client = connections.to(dial, pod).await?;
-        let answer = client.status().await;
-        answer.map_err(|failed| chain(&failed))
+        let client = connections.to(dial, pod).await.map_err(NoAnswer::Failed)?;
+        Ok(client.status().await?)
     };
-    let answer = timeout(REPORT_WITHIN, asked).await;
-    let answer = answer.unwrap_or_else(|_| Err("no answer in time".to_owned()));
-    if answer.as_ref().is_err_and(|why| why != WANTS_LOGIN) {
+    let answer = timeout(REPORT_WITHIN, asked).await.unwrap_or(Err(NoAnswer::Timeout));
+    if answer.as_ref().is_err_and(|why| *why != NoAnswer::LoginRequired) {
         connections.forget(pod);
     }
     answer
@@ -209,26 +241,28 @@ async fn report(
 
 /// Asks voters that see a leader, the leader first, until one answers for a majority. With authentication on,
 /// etcd up to 3.5.27 and 3.6.8 tells the membership all the same; later releases do not even tell who leads.
-async fn membership(observed: &Observed, dial: &dyn Dial, connections: &Connections) -> Membership {
+async fn membership(
+    observed: &Observed,
+    locked: &[u32],
+    dial: &dyn Dial,
+    connections: &Connections,
+) -> Membership {
     let mut why = "no member answers that sees a leader".to_owned();
     let voters = observed.voters_to_ask().into_iter();
     for (door, report) in voters.filter(|(_, report)| report.leader.is_some()) {
         let answer = match connections.through(dial, door).await {
-            Ok(client) => client.membership().await.map_err(|failed| chain(&failed)),
-            Err(error) => Err(error),
+            Ok(client) => client.membership().await.map_err(NoAnswer::from),
+            Err(error) => Err(NoAnswer::Failed(error)),
         };
         match answer {
             Ok(members) => {
                 return Membership::Known { cluster_id: report.cluster_id, members };
             }
-            Err(error) if error == WANTS_LOGIN => return Membership::Withheld,
-            Err(error) => why = error,
+            Err(NoAnswer::LoginRequired) => return Membership::Withheld,
+            Err(error) => why = error.to_string(),
         }
     }
-    let wants_login =
-        |report: &Result<_, String>| report.as_ref().is_err_and(|it| it == WANTS_LOGIN);
-    let locked = observed.reports.iter().filter(|(_, report)| wants_login(report));
-    for pod in locked.filter_map(|(ordinal, _)| observed.pods.get(ordinal)) {
+    for pod in locked.iter().filter_map(|ordinal| observed.pods.get(ordinal)) {
         if let Ok(client) = connections.to(dial, pod).await
             && client.confirm_majority().await.is_ok()
         {

@@ -12,13 +12,13 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     Connections, Observed,
-    look::{REPORT_WITHIN, STRAGGLER_WITHIN},
+    look::{NoAnswer, REPORT_WITHIN, STRAGGLER_WITHIN},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
     backend::Dial,
     causes::chain,
-    etcd::{Member, MemberReport, WANTS_LOGIN},
+    etcd::{Member, MemberReport},
     identity::{Identity, METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
     page::{labelled, metric},
     quorum::quorum,
@@ -136,11 +136,11 @@ pub(super) async fn ask(
     members: usize,
     dial: &dyn Dial,
     connections: &Connections,
-) -> BTreeMap<String, Result<MemberReport, String>> {
+) -> BTreeMap<String, Result<MemberReport, NoAnswer>> {
     let asked = urls.iter().map(async |url| (url.clone(), report(url, dial, connections).await));
     let mut asked: FuturesUnordered<_> = asked.collect();
-    let late = || Err("no answer in time".to_owned());
-    let mut answers: BTreeMap<_, _> = urls.iter().map(|url| (url.clone(), late())).collect();
+    let mut answers: BTreeMap<_, _> =
+        urls.iter().map(|url| (url.clone(), Err(NoAnswer::Timeout))).collect();
     let (mut found, mut deadline) = (BTreeSet::new(), Instant::now() + REPORT_WITHIN);
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
         found.extend(answer.as_ref().ok().map(|it: &MemberReport| it.member_id));
@@ -156,13 +156,12 @@ async fn report(
     url: &str,
     dial: &dyn Dial,
     connections: &Connections,
-) -> Result<MemberReport, String> {
+) -> Result<MemberReport, NoAnswer> {
     let asked = async {
-        let client = connections.at(dial, url).await?;
-        client.report().await.map_err(|failed| chain(&failed))
+        let client = connections.at(dial, url).await.map_err(NoAnswer::Failed)?;
+        Ok(client.report().await?)
     };
-    let answer = timeout(REPORT_WITHIN, asked).await;
-    let answer = answer.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+    let answer = timeout(REPORT_WITHIN, asked).await.unwrap_or(Err(NoAnswer::Timeout));
     if answer.is_err() {
         connections.forget_at(url);
     }
@@ -187,7 +186,7 @@ pub(super) async fn look_at(
     }
     let mut why = "no endpoint is named".to_owned();
     for (url, answer) in &answers {
-        if answer.as_ref().is_err_and(|why| why == WANTS_LOGIN) {
+        if *answer == Err(NoAnswer::LoginRequired) {
             return Ok(HostCluster { authenticates: true, ..HostCluster::default() });
         }
         match found_at(url, answer, &endpoints, dial, connections).await {
@@ -200,12 +199,12 @@ pub(super) async fn look_at(
 
 async fn found_at(
     url: &str,
-    answer: &Result<MemberReport, String>,
+    answer: &Result<MemberReport, NoAnswer>,
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Result<HostCluster, String> {
-    let report = answer.as_ref().map_err(Clone::clone)?;
+    let report = answer.as_ref().map_err(ToString::to_string)?;
     let client = connections.at(dial, url).await?;
     let members = client.membership().await.map_err(|failed| chain(&failed))?;
     let authenticates = client.authentication_is_on().await.map_err(|failed| chain(&failed))?;
