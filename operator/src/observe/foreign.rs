@@ -2,11 +2,10 @@
 //!
 //! With `hostNetwork` a pod has its node's IP address, and an etcd that already runs on that node answers there.
 
-use super::{Membership, Observed};
-use crate::identity::Identity;
+use super::{Membership, Observed, PodView};
+use crate::{etcd::MemberReport, identity::Identity};
 
-const PORTS_TAKEN: &str = "a different etcd cluster answers at this pod's address; with hostNetwork, choose nodes on which \
-                           ports 2379 to 2381 are free";
+const FREE_PORTS: &str = "with hostNetwork, choose nodes on which ports 2379 to 2381 are free";
 
 /// Discards the answers of pods that belong to the observed membership, if that is not our cluster's. Returns whether it did,
 /// in which case the membership has to be read again.
@@ -19,27 +18,55 @@ pub(super) fn discard(identity: &Identity, observed: &mut Observed) -> bool {
     if is_recorded || identity.domain_of_members(peer_urls).is_some() {
         return false;
     }
+    let foreign = *cluster_id;
+    discard_where(observed, |_, report| report.cluster_id == foreign)
+}
+
+/// Discards answers with another cluster ID from pods whose etcd container has exited. The other etcd need not have a leader.
+pub(super) fn discard_for_exited_pods(observed: &mut Observed) {
+    let Some(recorded) = observed.status.cluster_id.clone() else { return };
+    // After an in-place restore, the new cluster answers before the status has its ID.
+    let current = match observed.membership {
+        Membership::Known { cluster_id, .. } => Some(cluster_id),
+        _ => None,
+    };
+    discard_where(observed, |pod, report| {
+        let is_ours =
+            Some(report.cluster_id) == current || format!("{:x}", report.cluster_id) == recorded;
+        !is_ours && !pod.running && pod.last_exit.is_some()
+    });
+}
+
+fn discard_where(
+    observed: &mut Observed,
+    is_foreign: impl Fn(&PodView, &MemberReport) -> bool,
+) -> bool {
     let mut has_discarded = false;
     for (ordinal, report) in &mut observed.reports {
-        if report.as_ref().is_ok_and(|it| it.cluster_id == *cluster_id) {
-            *report = Err(PORTS_TAKEN.to_owned());
+        let Some(pod) = observed.pods.get_mut(ordinal) else { continue };
+        if report.as_ref().is_ok_and(|it| is_foreign(pod, it)) {
+            let why =
+                format!("a different etcd cluster answers at this pod's address; {FREE_PORTS}");
+            (*report, pod.trouble) = (Err(why.clone()), Some(why));
             observed.databases.remove(ordinal);
-            if let Some(pod) = observed.pods.get_mut(ordinal) {
-                pod.trouble = Some(PORTS_TAKEN.to_owned());
-            }
             has_discarded = true;
         }
     }
     has_discarded
 }
 
+/// The explanation for a pod whose etcd could not open a port. An etcd with TLS that has the port does not answer the operator.
+pub(super) fn port_conflict(pod: &PodView) -> Option<String> {
+    let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
+    exit.message
+        .contains("bind: address already in use")
+        .then(|| format!("etcd failed to listen: address already in use; {FREE_PORTS}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        etcd::{Member, MemberReport},
-        observe::PodView,
-    };
+    use crate::{etcd::Member, observe::Exit};
 
     fn identity() -> Identity {
         Identity {
@@ -52,11 +79,10 @@ mod tests {
         }
     }
 
-    /// Whether the answer of pod 0 is discarded, if it is the only member of cluster 0xc and has this peer URL.
-    fn is_discarded(peer_url: String, recorded: Option<&str>) -> bool {
-        let report = MemberReport {
+    fn report(cluster_id: u64) -> MemberReport {
+        MemberReport {
             member_id: 1,
-            cluster_id: 0xc,
+            cluster_id,
             leader: Some(1),
             term: 2,
             raft_index: 9,
@@ -65,7 +91,20 @@ mod tests {
             version: "3.6.17".into(),
             db_size: 1,
             errors: Vec::new(),
-        };
+        }
+    }
+
+    fn exited(message: &str) -> PodView {
+        let exit = Exit { code: 1, message: message.to_owned(), ..Exit::default() };
+        PodView {
+            last_exit: Some(exit),
+            trouble: Some("CrashLoopBackOff".into()),
+            ..PodView::default()
+        }
+    }
+
+    /// Whether the answer of pod 0 is discarded, if it is the only member of cluster 0xc and has this peer URL.
+    fn is_discarded(peer_url: String, recorded: Option<&str>) -> bool {
         let member = Member {
             id: 1,
             name: "a".into(),
@@ -75,7 +114,7 @@ mod tests {
         };
         let mut observed = Observed {
             pods: [(0, PodView::default())].into(),
-            reports: [(0, Ok(report))].into(),
+            reports: [(0, Ok(report(0xc)))].into(),
             membership: Membership::Known { cluster_id: 0xc, members: vec![member] },
             ..Observed::default()
         };
@@ -92,5 +131,28 @@ mod tests {
         assert!(is_discarded(foreign(), Some("d")));
         assert!(!is_discarded(foreign(), Some("c")), "our member, with a changed peer URL");
         assert!(!is_discarded(identity().peer_url(0), None));
+    }
+
+    #[test]
+    fn another_etcd_is_ignored_even_if_it_did_not_supply_the_membership() {
+        let known = Membership::Known { cluster_id: 0xc, members: Vec::new() };
+        for membership in [known, Membership::Unknown { why: String::new() }] {
+            let mut observed = Observed {
+                pods: [(0, exited("")), (1, exited(""))].into(),
+                reports: [(0, Ok(report(0xc))), (1, Ok(report(0xf)))].into(),
+                membership,
+                ..Observed::default()
+            };
+            observed.status.cluster_id = Some("c".into());
+            discard_for_exited_pods(&mut observed);
+            assert!(observed.answer_of(0).is_some() && observed.answer_of(1).is_none());
+        }
+    }
+
+    #[test]
+    fn a_port_conflict_is_reported_from_the_exit_message() {
+        let pod = exited("listen tcp 0.0.0.0:2380: bind: address already in use");
+        let observed = Observed { pods: [(0, pod)].into(), ..Observed::default() };
+        assert!(observed.silence(0).contains("ports 2379 to 2381"));
     }
 }

@@ -82,6 +82,7 @@ pub async fn observe(
     while foreign::discard(identity, &mut observed) {
         observed.membership = membership(&observed, &locked, dial, connections).await;
     }
+    foreign::discard_for_exited_pods(&mut observed);
     observed.corruption = corruption(&observed, dial, connections).await;
     let unreached = others::unreached(identity, &observed, dial, connections).await;
     observed.others.reach_is_unknown = unreached.is_none();

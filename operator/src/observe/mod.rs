@@ -479,6 +479,9 @@ impl Observed {
                 None => "its pod is being deleted".to_owned(),
             };
         }
+        if let Some(conflict) = foreign::port_conflict(pod) {
+            return conflict;
+        }
         if let Some(trouble) = &pod.trouble {
             let words = pod.last_exit.as_ref().filter(|_| !pod.running);
             let words = words.and_then(|exit| LastWords::of(&exit.message));
