@@ -409,6 +409,21 @@ fn first_eight_bytes(digest: &[u8]) -> u64 {
 }
 
 #[cfg(test)]
+impl Identity {
+    /// The cluster `demo` in the namespace `n`, with the UID `u`.
+    pub(crate) fn example() -> Self {
+        Self {
+            name: "demo".to_owned(),
+            namespace: "n".to_owned(),
+            uid: "u".to_owned(),
+            domain: DEFAULT_DOMAIN.to_owned(),
+            secure_peers: false,
+            volumes: None,
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

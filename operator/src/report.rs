@@ -52,9 +52,13 @@ pub fn status(
     let members = observed.membership.members().unwrap_or_default();
     let gate = Gate::new(observed, members);
     let settled = is_settled(desired, observed, plan, outcome, &gate);
+    let seeded = match &plan.seeding {
+        Some(Seeding::Record { cluster, volumes }) => Some((cluster, volumes)),
+        _ => None,
+    };
     let phase = match plan.waiting {
         Some(Waiting::Restoring { .. }) if !desired.deleting => Phase::Creating,
-        _ if matches!(plan.seeding, Some(Seeding::Record { .. })) => Phase::Creating,
+        _ if seeded.is_some() => Phase::Creating,
         _ => phase(desired, observed, &gate, settled),
     };
     let selector: Vec<String> = desired
@@ -63,10 +67,6 @@ pub fn status(
         .into_iter()
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
-    let seeded = match &plan.seeding {
-        Some(Seeding::Record { cluster, volumes }) => Some((cluster, volumes)),
-        _ => None,
-    };
     let cluster_id = successor(desired, observed)
         .or_else(|| others::joined(observed, plan).map(|it| it.id))
         .or_else(|| seeded.map(|(cluster, _)| cluster.id(&desired.identity)))
@@ -84,7 +84,8 @@ pub fn status(
         observed_generation: desired.generation,
         restore: restore::status(desired, observed, plan, cluster_id.as_ref(), now),
         cluster_id,
-        version: latest_version(observed),
+        version: latest_version(observed)
+            .or_else(|| others::version(others::joined(observed, plan)?)),
         volume_size: largest_volume(observed),
         retention_policy: retention_in_force(observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),

@@ -86,10 +86,10 @@ pub enum BackupFailed {
         confirmed: i64,
     },
     /// Whoever stops for the moment that he wants back would not get it.
-    #[error("this backup is complete, and nothing leads to {0}")]
+    #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchFailed>),
     /// The same for want of a key, whatever has become of this backup.
-    #[error("without its key, nothing leads to {0}")]
+    #[error("the backup store cannot restore {0} without its key")]
     NoKey(String, #[source] Box<FetchFailed>),
     /// There is no memory for it.
     #[error("failed to pack the snapshot")]

@@ -118,14 +118,7 @@ mod tests {
 
     #[test]
     fn each_upgrade_has_a_backup_of_its_own_and_an_edit_meanwhile_asks_for_no_other() {
-        let identity = Identity {
-            name: "demo".to_owned(),
-            namespace: "n".to_owned(),
-            uid: "ab12cd34".to_owned(),
-            domain: "cluster.local".to_owned(),
-            secure_peers: false,
-            volumes: None,
-        };
+        let identity = Identity { uid: "ab12cd34".to_owned(), ..Identity::example() };
         let mut latest = Latest::default();
         let (up, down) = ("3.6.17".parse(), "3.5.36".parse());
         let (up, down) = (up.expect("a version"), down.expect("a version"));

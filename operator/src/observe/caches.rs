@@ -22,7 +22,8 @@ use kube::{
 use tokio::sync::Notify;
 
 use super::{
-    AgentPod, Follower, LatestBackups, LiveObjects, Observed, Packed, PodView, agent_pod,
+    AgentPod, AgentState, Follower, LatestBackups, LiveObjects, Observed, Packed, PodView,
+    agent_pod,
     kept_claims::{is_of_another, volumes_of},
     seeds::seeds,
     strangers, views,
@@ -31,7 +32,11 @@ use crate::{
     api::{EtcdCluster, EtcdUser},
     identity::{Identity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     object::Namespaced,
-    resources::{follow_pod::follow_pod_name, tls},
+    resources::{
+        agent_pod::{PEER_URL, restore_pod_name},
+        follow_pod::follow_pod_name,
+        tls,
+    },
 };
 
 /// Caches of everything the operator owns, each fed by one watch.
@@ -138,6 +143,17 @@ impl Stores {
     pub fn agent_pod(&self, name: &str, identity: &Identity) -> Option<AgentPod> {
         let pod = read(&self.pods, name, &identity.namespace)?;
         views::owned(&*pod, identity).then(|| agent_pod(&pod))
+    }
+
+    /// The restore pod. If `spec.tls` has changed the peer URL since, no member can use its result, and it counts as failed.
+    pub(crate) fn restore_pod(&self, identity: &Identity) -> Option<AgentPod> {
+        let pod = read(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
+        let mut view = views::owned(&*pod, identity).then(|| agent_pod(&pod))?;
+        if pod.annotations().get(PEER_URL).is_some_and(|url| *url != identity.peer_url(0)) {
+            let message = "the peer URL changed during the restore, which starts again".to_owned();
+            view.state = AgentState::Failed { message, finished: None };
+        }
+        Some(view)
     }
 
     /// The pod that stores every write of the cluster.

@@ -63,14 +63,7 @@ mod tests {
 
     #[test]
     fn only_a_cluster_that_belongs_to_this_one_is_a_drill_of_its_backups() {
-        let identity = Identity {
-            name: "demo".to_owned(),
-            namespace: "n".to_owned(),
-            uid: "ours".to_owned(),
-            domain: "cluster.local".to_owned(),
-            secure_peers: false,
-            volumes: None,
-        };
+        let identity = Identity { uid: "ours".to_owned(), ..Identity::example() };
         let seen = |owner: &str| {
             let cluster = json!({
                 "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},

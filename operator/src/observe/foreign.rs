@@ -68,17 +68,6 @@ mod tests {
     use super::*;
     use crate::{etcd::Member, observe::Exit};
 
-    fn identity() -> Identity {
-        Identity {
-            name: "demo".into(),
-            namespace: "shop".into(),
-            uid: "u".into(),
-            domain: "cluster.local".into(),
-            secure_peers: false,
-            volumes: None,
-        }
-    }
-
     fn report(cluster_id: u64) -> MemberReport {
         MemberReport {
             member_id: 1,
@@ -119,7 +108,7 @@ mod tests {
             ..Observed::default()
         };
         observed.status.cluster_id = recorded.map(str::to_owned);
-        let has_discarded = discard(&identity(), &mut observed);
+        let has_discarded = discard(&Identity::example(), &mut observed);
         assert_eq!(has_discarded, observed.silence(0).contains("ports 2379 to 2381"));
         has_discarded
     }
@@ -130,7 +119,7 @@ mod tests {
         assert!(is_discarded(foreign(), None));
         assert!(is_discarded(foreign(), Some("d")));
         assert!(!is_discarded(foreign(), Some("c")), "our member, with a changed peer URL");
-        assert!(!is_discarded(identity().peer_url(0), None));
+        assert!(!is_discarded(Identity::example().peer_url(0), None));
     }
 
     #[test]

@@ -89,12 +89,9 @@ mod tests {
 
     fn counts(spec: Value, phase: &str) -> bool {
         let identity = Identity {
-            name: "demo".into(),
-            namespace: "default".into(),
-            uid: "now".into(),
-            domain: "cluster.local".into(),
-            secure_peers: false,
-            volumes: None,
+            namespace: "default".to_owned(),
+            uid: "now".to_owned(),
+            ..Identity::example()
         };
         let claim = json!({
             "metadata": {"name": "data-before-demo-0", "labels": {CLUSTER_UID: "before"}},

@@ -330,14 +330,7 @@ mod tests {
 
     #[test]
     fn a_member_is_read_while_the_container_of_a_backup_runs() {
-        let identity = Identity {
-            name: "demo".to_owned(),
-            namespace: "n".to_owned(),
-            uid: "u".to_owned(),
-            domain: "cluster.local".to_owned(),
-            secure_peers: false,
-            volumes: None,
-        };
+        let identity = Identity::example();
         let (store, mut writer) = kube::runtime::reflector::store();
         let known = LatestBackups::default();
         known.look_at(store);
@@ -381,14 +374,7 @@ mod tests {
 
     #[test]
     fn a_stall_outlasts_its_pod_until_writes_are_stored_or_not_wanted() {
-        let identity = Identity {
-            name: "demo".to_owned(),
-            namespace: "n".to_owned(),
-            uid: "u".to_owned(),
-            domain: "cluster.local".to_owned(),
-            secure_peers: false,
-            volumes: None,
-        };
+        let identity = Identity::example();
         let at = |second| Timestamp::from_second(second).ok();
         let silent = |second| Some(Follower { silent_since: at(second), ..Follower::default() });
         let known = LatestBackups::default();

@@ -349,12 +349,9 @@ mod tests {
     #[test]
     fn an_external_majority_without_endpoints_shows_a_pruned_status() {
         let identity = Identity {
-            name: "demo".into(),
-            namespace: "default".into(),
-            uid: "5f3e1c00-1111".into(),
-            domain: "cluster.local".into(),
-            secure_peers: false,
-            volumes: None,
+            namespace: "default".to_owned(),
+            uid: "5f3e1c00-1111".to_owned(),
+            ..Identity::example()
         };
         let is_pruned = |names: &[&str], endpoints: &[String]| {
             let mut observed = Observed::default();

@@ -114,14 +114,7 @@ mod tests {
             *response.status_mut() = StatusCode::from_u16(code).expect("a code");
             Ok::<_, Infallible>(response)
         });
-        let identity = Identity {
-            name: "demo".to_owned(),
-            namespace: "n".to_owned(),
-            uid: "u".to_owned(),
-            domain: "cluster.local".to_owned(),
-            secure_peers: false,
-            volumes: None,
-        };
+        let identity = Identity::example();
         let set = serde_json::from_value(json!({
             "metadata": {"name": "demo", "uid": "s"},
             "spec": {"selector": {}, "serviceName": "demo", "template": {"spec": {"containers": []}}},

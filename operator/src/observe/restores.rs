@@ -24,7 +24,7 @@ use crate::{
     identity::{DATA_MOUNT, DRILL_ANNOTATION, Identity, RESTORE_ANNOTATION, data_dir},
     legacy,
     moment::{MARK, Moment, NoMoment},
-    resources::{agent_pod::restore_pod_name, member_config},
+    resources::member_config,
     version::EtcdVersion,
 };
 
@@ -218,7 +218,8 @@ fn with_keys(
     Ok(RestoreSource { keys, ..source })
 }
 
-/// The last full backup before a target. It estimates the space and the etcd version that the restore needs.
+/// The last full backup before a target, or else the first one after it. It estimates the space and the etcd version that the
+/// restore needs.
 fn last_before<'a>(
     backups: &'a [EtcdBackup],
     identity: &Identity,
@@ -226,12 +227,14 @@ fn last_before<'a>(
 ) -> Option<&'a EtcdBackupStatus> {
     let name = Some(identity.full_name());
     let own = backups.iter().filter_map(|it| it.status.as_ref()).filter(|it| it.cluster == name);
-    let before = own.filter(|it| match to {
+    let completed = |it: &&EtcdBackupStatus| it.completed.as_ref().map(|it| it.0);
+    let own = own.filter(|it| completed(it).is_some());
+    let before = own.clone().filter(|it| match to {
         Some(Moment::Revision(to)) => it.revision <= Some(to),
         Some(Moment::Time(to)) => it.completed.as_ref().is_some_and(|it| it.0 <= to),
         None => true,
     });
-    before.max_by_key(|it| it.completed.as_ref().map(|it| it.0))
+    before.max_by_key(completed).or_else(|| own.min_by_key(completed))
 }
 
 /// Looks for what a cluster is to begin with.
@@ -298,9 +301,7 @@ impl Restores<'_> {
             )),
             source => source.map_err(SourceError::into_message),
         };
-        let identity = &self.desired.identity;
-        let pod = self.stores.agent_pod(&restore_pod_name(identity), identity);
-        RestoreView { source, pod, first }
+        RestoreView { source, pod: self.stores.restore_pod(&self.desired.identity), first }
     }
 
     fn is_drill(&self) -> bool {
@@ -586,5 +587,25 @@ mod tests {
             let told = read(wrong, ID).expect("told").expect_err("refused");
             assert!(told.contains(&format!("write {ID}/NAME")), "{told}");
         }
+    }
+
+    #[test]
+    fn a_target_has_a_size_with_or_without_an_earlier_backup() {
+        let identity = Identity::example();
+        let backups = [(1, 10, 100), (2, 20, 200)].map(|(hour, revision, size)| {
+            let backup = serde_json::json!({
+                "metadata": {"name": "b"},
+                "spec": {"clusterRef": {"name": "demo"}},
+                "status": {
+                    "phase": "Completed", "cluster": identity.full_name(), "revision": revision,
+                    "size": size, "completed": format!("2026-12-20T0{hour}:00:00Z"),
+                },
+            });
+            serde_json::from_value::<EtcdBackup>(backup).expect("a backup")
+        });
+        let size = |to| last_before(&backups, &identity, to).and_then(|it| it.size);
+        assert_eq!(size(Some(Moment::Revision(15))), Some(100));
+        assert_eq!(size(None), Some(200));
+        assert_eq!(size(Some(Moment::Revision(5))), Some(100));
     }
 }

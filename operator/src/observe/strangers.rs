@@ -265,14 +265,7 @@ mod tests {
 
     #[test]
     fn a_cluster_of_another_group_is_another_owner() {
-        let identity = Identity {
-            name: "demo".to_owned(),
-            namespace: "n".to_owned(),
-            uid: "u-1".to_owned(),
-            domain: "cluster.local".to_owned(),
-            secure_peers: false,
-            volumes: None,
-        };
+        let identity = Identity { uid: "u-1".to_owned(), ..Identity::example() };
         let owned = |api_version: &str| {
             let owner = json!({
                 "apiVersion": api_version, "kind": "EtcdCluster", "name": "demo", "uid": "u-0",

@@ -7,7 +7,7 @@
 
 use jiff::Timestamp;
 
-use super::{BackupReason, Plan, Task, Waiting, follow, is_closed, restore};
+use super::{BackupReason, Plan, Task, Waiting, follow, is_closed, lost_restore};
 use crate::{
     agent::LATEST_TARGET,
     backup::{DrillStep, drill, due},
@@ -60,7 +60,7 @@ fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task>
             claim.restored.as_deref() == Some(LATEST_TARGET)
                 && claim.replaces == Some(format!("{cluster_id:x}"))
         }
-        _ => !desired.paused && restore::has_lost_restored_data(desired, observed),
+        _ => !desired.paused && lost_restore::is_retry_approved(desired, observed),
     };
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }

@@ -10,8 +10,8 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Plan, Question, Waiting, evacuate, fence, first_trouble, quorum, recover, refused_pod, restore,
-    rollout::unavailable_since, take_back,
+    Plan, Question, Waiting, evacuate, fence, first_trouble, lost_restore, quorum, recover,
+    refused_pod, restore, rollout::unavailable_since, take_back,
 };
 use crate::{
     api::BackupWaitReason::{
@@ -22,7 +22,6 @@ use crate::{
     identity::RESTORE_ANNOTATION,
     legacy,
     observe::{First, Membership, Observed, has_begun},
-    resources::stateful_set::DISCARDED,
     validate::Desired,
 };
 
@@ -31,14 +30,17 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     if desired.size == 0 || observed.status.cluster_id.is_none() {
         return None;
     }
+    if successor(desired, observed).is_some() {
+        // The status names it next, and from then on it is a cluster like any other.
+        return Some(restore::waiting(None, None, false));
+    }
+    let lost = || lost_restore::await_request(desired, observed).map(with_way_back);
     if has_begun(&desired.identity, observed) {
-        return Some(match successor(desired, observed) {
-            // The status names it next, and from then on it is a cluster like any other.
-            Some(_) => restore::waiting(None, None, false),
-            None => {
-                take_back::plan(desired, observed).unwrap_or_else(|| start(desired, observed, now))
-            }
-        });
+        let reverted = take_back::plan(desired, observed);
+        return reverted.or_else(lost).or_else(|| Some(start(desired, observed, now)));
+    }
+    if let Some(waiting) = lost() {
+        return Some(waiting);
     }
     if let Membership::Known { cluster_id, .. } = &observed.membership
         && observed.status.cluster_id != Some(format!("{cluster_id:x}"))
@@ -83,14 +85,13 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
 
 /// Stops all members. After a failed start, the old configuration comes back, so that the user can still withdraw the request.
 fn stop(desired: &Desired, observed: &Observed) -> Plan {
-    let claim = observed.claims.get(&0);
-    let is_retry = claim.is_some_and(|it| it.restored.as_deref() == Some(DISCARDED))
+    let is_retry = lost_restore::started_ids(desired, observed).is_some()
         && !observed.membership.is_confirmed();
     let config = Some(recover::recorded(desired, observed)).filter(|it| is_retry && !it.is_empty());
     Plan { config, replicas: Some(0), ..restore::waiting(None, None, false) }
 }
 
-/// What to ask the API server before a serving cluster stops for a restore: the caches may not show a deleted PVC yet.
+/// The precondition that the API server confirms before a serving cluster stops for a restore: the caches may not show a deleted PVC yet.
 pub(crate) fn asked_before_restore(plan: &Plan, observed: &Observed) -> Option<Question> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     (stops && observed.membership.is_confirmed()).then_some(Question::MayStop)
@@ -185,7 +186,10 @@ pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting>
             let state = if *failed { "has failed" } else { "comes first" };
             let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
             let reason = reason.or(message.as_deref().map(legacy::backup_wait_reason));
-            let cannot = matches!(reason, Some(EtcdutlMissing | RestoreSourceUnusable));
+            if let (Some(RestoreSourceUnusable), Some(why)) = (reason, message) {
+                return Some(Waiting::RestorePending { why: why.clone(), fault: true });
+            }
+            let cannot = reason == Some(EtcdutlMissing);
             // Whatever else is in the way, an image or the store, is in the way of the restore too: to go without would end
             // there, with all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
@@ -205,8 +209,7 @@ pub(crate) fn successor(desired: &Desired, observed: &Observed) -> Option<u64> {
     let Membership::Known { cluster_id, .. } = &observed.membership else {
         return None;
     };
-    let (expected, _) =
-        restore::ids(desired, observed).filter(|_| has_begun(&desired.identity, observed))?;
+    let (expected, _) = lost_restore::started_ids(desired, observed)?;
     (*cluster_id == expected).then_some(expected)
 }
 

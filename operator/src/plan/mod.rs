@@ -28,6 +28,7 @@ mod in_place;
 mod isolated_member;
 mod join;
 mod loss;
+mod lost_restore;
 mod maintenance;
 mod moves;
 mod names;

@@ -239,8 +239,13 @@ fn restore(observed: &Observed, now: Timestamp) -> Option<Approval> {
 
 /// The request names this outage, so that a user who runs it late does not roll back a cluster that serves again.
 fn request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
+    request_at(target, observed, outage_start(observed).unwrap_or(now))
+}
+
+/// The request for an outage that had begun by this time.
+pub(super) fn request_at(target: &str, observed: &Observed, outage: Timestamp) -> Approval {
     let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
-    let outage = outage_start(observed).unwrap_or(now).strftime("%Y%m%dT%H%M%SZ");
+    let outage = outage.strftime("%Y%m%dT%H%M%SZ");
     Approval {
         annotation: RESTORE_ANNOTATION,
         value: format!("{cluster}/{target}/anyway/{OUTAGE}{outage}"),

@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Plan, Waiting, bootstrap, damage, first_trouble};
+use super::{InitialCluster, Plan, Seeding, Waiting, bootstrap, first_trouble};
 use crate::{
     agent::Done,
     api::RestorePhase,
     desired::RestoreSource,
     legacy,
-    observe::{AgentPod, AgentState, ClaimView, Observed, has_begun},
+    observe::{AgentPod, AgentState, ClaimView, Observed},
     quantity,
     resources::{member_config, stateful_set::DISCARDED},
     validate::Desired,
@@ -60,15 +60,12 @@ const LOG: i128 = 128 << 20;
 const PAUSE: SignedDuration = SignedDuration::from_secs(10);
 const PAUSE_AT_MOST: SignedDuration = SignedDuration::from_mins(5);
 
-/// Puts the data onto the first member's volume, then starts that member.
+/// Puts the data onto the first member's volume, then records the cluster. Its member starts like a seeded one.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let view = observed.restore.as_ref();
     let pod = view.and_then(|view| view.pod.as_ref());
-    if bootstrap::restored(observed).is_some_and(|backup| backup != DISCARDED) {
-        return match pod {
-            Some(pod) => tidy(pod, now),
-            None => start(desired, observed),
-        };
+    if let Some(record) = record(desired, observed) {
+        return record;
     }
     if let Some(earlier) = bootstrap::beside(desired, observed) {
         return Plan::wait(earlier);
@@ -85,7 +82,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
     let runs = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
     if runs > 0 || !observed.pods.is_empty() {
-        // The volume was lost before its member had started: it starts once there is data again.
+        // The StatefulSet was scaled by hand, and its pod holds the volume.
         return Plan { replicas: Some(0), ..waiting(None, None, false) };
     }
     match pod {
@@ -94,18 +91,22 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
 }
 
-/// Whether the first member exits because the restored data is missing or damaged. The backup is then restored again.
-pub(super) fn has_lost_restored_data(desired: &Desired, observed: &Observed) -> bool {
-    let is_starting = has_begun(&desired.identity, observed)
-        || bootstrap::restored(observed).is_some_and(|backup| backup != DISCARDED);
-    // A single failure may be a volume that was mounted late.
-    let pod =
-        observed.pods.get(&0).filter(|pod| !pod.running && !pod.terminating && pod.restarts > 0);
-    let has_source = observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
-    is_starting
-        && has_source
-        && observed.answer_of(0).is_none()
-        && pod.and_then(damage::words).is_some_and(|words| words.tell_of_a_loss())
+/// Records the ID of a new cluster once its PVC has the restored data. No member exists before that, so a volume that is lost
+/// while the operator is down is reported as lost, and the backup is not restored over writes that clients have seen.
+fn record(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let backup = bootstrap::restored(observed).filter(|it| *it != DISCARDED)?;
+    let claim = observed.claims.get(&0)?;
+    // Only the restore pod shows that the data directory fits the current peer URL. An earlier release deleted it first.
+    let is_confirmed = observed.config.is_some()
+        || !claim.terminating
+            && observed.restore.as_ref().is_none_or(|view| {
+                view.pod.as_ref().is_some_and(|it| matches!(it.state, AgentState::Succeeded { .. }))
+            });
+    let cluster = InitialCluster::restored(&desired.identity, backup);
+    is_confirmed.then(|| Plan {
+        seeding: Some(Seeding::Record { cluster, volumes: [(0, claim.uid.clone())].into() }),
+        ..Plan::wait(Waiting::FirstMembers { answering: 0, wanted: 1, trouble: None })
+    })
 }
 
 /// The next try. Until one succeeds, what the last one has failed for stays of interest.

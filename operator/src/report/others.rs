@@ -10,6 +10,7 @@ use crate::{
     observe::{HostCluster, Observed},
     plan::{Gate, Plan, Waiting},
     validate::Desired,
+    version::EtcdVersion,
 };
 
 /// The cluster that is joined from now on.
@@ -31,6 +32,12 @@ pub(super) fn members(desired: &Desired, host: &HostCluster) -> Vec<MemberStatus
             ..MemberStatus::default()
         })
         .collect()
+}
+
+/// The latest version that its members run. Once the status has it, an edit of `spec.version` is checked against it.
+pub(super) fn version(host: &HostCluster) -> Option<String> {
+    let versions = host.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
+    versions.flatten().max().map(|it| it.to_string())
 }
 
 fn is_ours(desired: &Desired, member: &Member) -> bool {

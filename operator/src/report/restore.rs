@@ -54,7 +54,7 @@ pub(super) fn status(
             Some(RestoreStatus { blocked_since, message: Some(why.clone()), ..pending(current) })
         }
         _ if observed.restore_request.is_some() => Some(pending(current)),
-        // The first member of a new cluster is starting with the restored data.
+        // A new cluster waits for something else than its restore.
         _ if cluster_id.is_none() => started,
         _ => previous.filter(|it| it.phase == RestorePhase::Completed),
     }

@@ -43,6 +43,9 @@ pub(crate) const ETCDUTL: &str = "/usr/local/bin/etcdutl";
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
 /// The label with the name of the cluster that such a pod reads: members may have to keep away from the usual one.
 pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
+
+/// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
+pub(crate) const PEER_URL: &str = "etcd.etcd.io/peer-url";
 pub(super) const INSTANCE: &str = "app.kubernetes.io/instance";
 
 /// Name of the cluster that the pod of a backup reads. Earlier releases have only the usual label.
@@ -204,6 +207,7 @@ pub fn restore_pod(
     for (key, value) in template::annotations(user) {
         metadata["annotations"][key] = json!(value);
     }
+    metadata["annotations"][PEER_URL] = json!(identity.peer_url(0));
     // `kubectl logs` would else ask the container that waits for this one.
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT);
     let mut spec = spec(user, &from.store);

@@ -178,7 +178,7 @@ async fn a_gap_is_named_and_what_can_be_had_on_both_sides() {
         let this = ["--name", "before", "--time", &time, "--leads-to", &lost];
         let refused = folders.run("größe", &[&job, this.as_slice()].concat()).await;
         let refused = refused.expect_err("nobody is to stop for it");
-        assert!(refused.contains(&format!("nothing leads to {lost}")), "{refused}");
+        assert!(refused.contains(&format!("cannot restore {lost}")), "{refused}");
         for moment in [&noted[5], &noted[7]] {
             fetched(&folders, &["--to", &to(moment)]).await.expect("it is beside the gap");
         }

@@ -3,7 +3,7 @@
 use operator::{
     desired::RestoreSource,
     execute::Outcome,
-    observe::{First, Observed, RestoreView},
+    observe::{ClaimView, First, Observed, RestoreRequest, RestoreView},
     plan::{Restoring, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
@@ -45,29 +45,62 @@ fn restoring(sketch: &str, replaces: Option<&str>) -> (Desired, Observed) {
     (desired, observed)
 }
 
+/// An in-place restore whose member was started, and exits because its data directory is empty.
+fn started_without_data() -> (Desired, Observed) {
+    let sketch =
+        format!("want 1 on 3.5.21 bootstrapped\n demo-0 voter {LOST}\n membership unknown");
+    let (desired, mut observed) = restoring(&sketch, Some("c"));
+    let claim = observed.claims.get_mut(&0).expect("a PVC");
+    (claim.restored, claim.replaces) = (Some("b".to_owned()), Some("c".to_owned()));
+    let (_, id) = desired.identity.restored_ids("b", claim.replaces.as_ref());
+    observed.config = Some(member_config::files(&desired, &[(0, id)].into(), &[0].into()));
+    (desired, observed)
+}
+
+fn request_again(observed: &mut Observed) {
+    let outage = observed.pods[&0].created;
+    observed.restore_request = Some(RestoreRequest { outage, ..RestoreRequest::default() });
+}
+
 #[test]
-fn a_backup_is_restored_again_when_the_first_member_finds_no_data() {
-    for (heading, replaces) in [("", None), ("bootstrapped", Some("c"))] {
-        let sketch =
-            format!("want 1 on 3.5.21 {heading}\n demo-0 voter {LOST}\n membership unknown");
-        let (desired, mut observed) = restoring(&sketch, replaces);
-        let claim = observed.claims.get_mut(&0).expect("a PVC");
-        (claim.restored, claim.replaces) = (Some("b".to_owned()), replaces.map(str::to_owned));
-        let (_, id) = desired.identity.restored_ids("b", claim.replaces.as_ref());
-        observed.config = Some(member_config::files(&desired, &[(0, id)].into(), &[0].into()));
-        let discard = Task::DiscardRestoredData { claim: "u".to_owned() };
-        assert_eq!(plan(&desired, &observed, NOW).tasks, [discard], "{heading}");
-
-        observed.claims.get_mut(&0).expect("a PVC").restored = Some("@withdrawn".to_owned());
-        let stops = plan(&desired, &observed, NOW);
-        assert_eq!((stops.replicas, stops.tasks.len()), (Some(0), 0), "{heading}");
-        let first = stops.config.and_then(|files| member_config::member_id(&files["demo-0.yaml"]));
-        assert_eq!(first, replaces.map(|_| 0x10), "the old cluster can start again");
-
-        observed.pods.clear();
-        observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;
-        assert_eq!(plan(&desired, &observed, NOW).restoring, Some(Restoring::Fetch), "{heading}");
+fn a_backup_is_not_restored_again_unasked_over_a_member_that_may_have_served() {
+    for is_pvc_replaced in [false, true] {
+        let (desired, mut observed) = started_without_data();
+        if is_pvc_replaced {
+            observed.claims.insert(0, ClaimView { uid: "v".into(), ..ClaimView::default() });
+        }
+        let waits = plan(&desired, &observed, NOW);
+        assert_eq!((waits.replicas, waits.restoring, waits.tasks), (None, None, vec![]));
+        let waiting = waits.waiting.expect("a reason");
+        assert!(waiting.is_fault() && waiting.to_string().contains("writes since then are lost"));
+        assert!(waits.approvals[0].value.starts_with("c/b/anyway/outage-"));
     }
+}
+
+#[test]
+fn a_new_request_restores_the_backup_again() {
+    let (desired, mut observed) = started_without_data();
+    request_again(&mut observed);
+    let discard = Task::DiscardRestoredData { claim: "u".to_owned() };
+    assert_eq!(plan(&desired, &observed, NOW).tasks, [discard]);
+
+    observed.claims.get_mut(&0).expect("a PVC").restored = Some("@withdrawn".to_owned());
+    let stops = plan(&desired, &observed, NOW);
+    assert_eq!((stops.replicas, stops.tasks.len()), (Some(0), 0));
+    let first = stops.config.and_then(|files| member_config::member_id(&files["demo-0.yaml"]));
+    assert_eq!(first, Some(0x10), "the old cluster can start again");
+
+    observed.pods.clear();
+    observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;
+    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(Restoring::Fetch));
+}
+
+#[test]
+fn a_request_to_restore_again_counts_for_one_pod_only() {
+    let (desired, mut observed) = started_without_data();
+    request_again(&mut observed);
+    observed.pods.get_mut(&0).expect("a pod").created = Some(NOW);
+    assert_eq!(plan(&desired, &observed, NOW).tasks, []);
 }
 
 #[test]

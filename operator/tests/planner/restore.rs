@@ -90,18 +90,25 @@ fn a_backup_that_would_fill_the_database_is_not_begun_with() {
 }
 
 #[test]
-fn the_first_member_is_started_as_one_that_has_its_data() {
-    let (desired, mut observed) = restoring("want 3 on 3.5.21\n claim 0", None);
+fn the_cluster_id_is_recorded_before_the_first_member_starts() {
+    let done = AgentState::Succeeded { message: DONE.to_owned() };
+    let (desired, mut observed) = restoring("want 3 on 3.5.21\n claim 0", Some(done));
     observed.claims.get_mut(&0).expect("a claim").restored = Some("b".into());
-    let first = plan(&desired, &observed, NOW);
-    let files = first.config.expect("a configuration");
-    assert_eq!((first.replicas, files.len()), (Some(1), 1));
-    let file = files.values().next().expect("one");
-    assert!(member_config::joins_existing(file) && !file.contains("state: new"));
-    // Until it answers, the plan stays the same.
-    observed.config = Some(files.clone());
-    let second = plan(&desired, &observed, NOW);
-    assert_eq!((second.replicas, second.config), (Some(1), Some(files)));
+    let records = plan(&desired, &observed, NOW);
+    assert_eq!((records.replicas, &records.config), (None, &None));
+    observed.status = report::status(&desired, &observed, &records, &Outcome::Nothing, NOW);
+    let (cluster, member) = desired.identity.restored_ids("b", None);
+    assert_eq!(observed.status.cluster_id, Some(format!("{cluster:x}")));
+
+    observed.restore = None;
+    let starts = plan(&desired, &observed, NOW);
+    let file = &starts.config.expect("a configuration")["demo-0.yaml"];
+    assert_eq!((starts.replicas, member_config::member_id(file)), (Some(1), Some(member)));
+    assert!(member_config::joins_existing(file));
+
+    observed.claims.clear();
+    let lost = plan(&desired, &observed, NOW);
+    assert!(matches!(lost.waiting, Some(Waiting::QuorumLost { .. })), "{lost:?}");
 }
 
 #[test]

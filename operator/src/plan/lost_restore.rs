@@ -1,0 +1,81 @@
+//! An in-place restore whose only member loses its data before the status has the new cluster ID.
+//!
+//! The member may have served clients while the operator was down. Restoring again would roll back their writes without notice,
+//! so it needs a new request. That request names the creation time of the member's pod, and therefore counts only once.
+
+use super::{Plan, damage, recovery_advice::request_at, restore};
+use crate::{
+    desired::RestoreSource,
+    observe::{Observed, PodView},
+    resources::{member_config, stateful_set::DISCARDED},
+    validate::Desired,
+};
+
+/// Waits for the user, if the restored data is lost and the user has not asked for another attempt.
+pub(super) fn await_request(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let (source, pod) = lost(desired, observed)?;
+    if is_requested_since(observed, pod) {
+        return None;
+    }
+    let request = pod.and_then(|pod| Some(request_at(&source.backup, observed, pod.created?)));
+    let member = desired.identity.member(0);
+    let advice =
+        request.iter().map(|it| format!("; to restore again: {}", it.command(&desired.identity)));
+    let trouble = format!(
+        "{member} lost its data after it was started with the backup, and any writes since then are lost{}",
+        advice.collect::<String>()
+    );
+    Some(Plan {
+        approvals: request.into_iter().collect(),
+        ..restore::waiting(None, Some(trouble), true)
+    })
+}
+
+/// Whether the restored data is lost, and the user has asked to restore it again.
+pub(super) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool {
+    lost(desired, observed).is_some_and(|(_, pod)| is_requested_since(observed, pod))
+}
+
+/// The IDs of the restored cluster and its member, if the configuration names that member.
+pub(super) fn started_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
+    let replaces = observed.status.cluster_id.as_ref()?;
+    let on_claim = observed.claims.get(&0).and_then(|it| it.restored.as_ref());
+    let requested = source(observed).map(|it| &it.backup);
+    let mut ids = on_claim
+        .into_iter()
+        .chain(requested)
+        .map(|it| desired.identity.restored_ids(it, Some(replaces)));
+    let file = observed.config.as_ref()?.get(&member_config::file_name(&desired.identity, 0))?;
+    ids.find(|(_, member)| member_config::member_id(file) == Some(*member))
+}
+
+fn source(observed: &Observed) -> Option<&RestoreSource> {
+    observed.restore.as_ref()?.source.as_ref().ok()
+}
+
+/// The source of the restore and the member's pod, if the member was started and its data is gone.
+fn lost<'a>(
+    desired: &Desired,
+    observed: &'a Observed,
+) -> Option<(&'a RestoreSource, Option<&'a PodView>)> {
+    let (source, (_, member)) = (source(observed)?, started_ids(desired, observed)?);
+    let is_started = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    let pod = observed.pods.get(&0).filter(|pod| !pod.terminating);
+    let claim = observed.claims.get(&0).filter(|it| !it.terminating);
+    let is_lost = match claim.and_then(|it| it.restored.as_deref()) {
+        Some(DISCARDED) => false,
+        // A single failure may be a volume that was mounted late.
+        Some(_) => pod
+            .filter(|pod| !pod.running && pod.restarts > 0)
+            .and_then(damage::words)
+            .is_some_and(|words| words.tell_of_a_loss()),
+        None => true,
+    };
+    (is_started && is_lost && observed.report_of(member).is_none()).then_some((source, pod))
+}
+
+fn is_requested_since(observed: &Observed, pod: Option<&PodView>) -> bool {
+    let requested = observed.restore_request.as_ref().and_then(|it| it.outage);
+    let created = pod.and_then(|pod| pod.created);
+    created.is_some() && requested == created
+}
