@@ -396,6 +396,11 @@ impl Observed {
         self.reports.get(&ordinal)?.as_ref().ok()
     }
 
+    /// The revision in the metrics of this member. They are read only while no majority answers.
+    pub(crate) fn revision_of(&self, ordinal: u32) -> Option<i64> {
+        i64::try_from(*self.revisions.get(&ordinal)?).ok()
+    }
+
     /// The report of the member with this ID, if its pod answered as that very member.
     #[must_use]
     pub fn report_of(&self, id: u64) -> Option<&MemberReport> {

@@ -151,7 +151,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding
             findings.extend(beside_others(desired, observed, members, plan));
             findings.extend(unproven(observed, plan));
             findings.extend(copies(desired, observed, plan));
-            findings.extend(beside_forced(members, plan));
+            findings.extend(beside_forced(desired, observed, members, plan));
         }
     }
     findings
@@ -309,14 +309,16 @@ fn unproven(observed: &Observed, plan: &Plan) -> Option<Finding> {
         return None;
     };
     observed.report_of(id)?;
+    (!observed.corruption.is_of(id) && has_its_volume(observed, ordinal, id))
+        .then_some(Finding::Unproven(id))
+}
+
+fn has_its_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
     let mut records = observed.status.members.iter();
     let record = records.find(|it| u64::from_str_radix(&it.id, 16) == Ok(id));
     let known = record.and_then(|it| it.volume.as_ref());
-    let has_volume =
-        observed.claims.get(&ordinal).filter(|claim| claim.has_volume()).is_some_and(|claim| {
-            !claim.terminating && known.is_none_or(|known| claim.uid == *known)
-        });
-    (!observed.corruption.is_of(id) && has_volume).then_some(Finding::Unproven(id))
+    let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume());
+    claim.is_some_and(|claim| !claim.terminating && known.is_none_or(|known| claim.uid == *known))
 }
 
 /// Who is replaced although it serves gives its data on first. Fewer may be left only on the user's wish.
@@ -367,8 +369,18 @@ fn data_goes_with(desired: &Desired, observed: &Observed, ordinal: u32) -> Optio
     has_data.then_some(Finding::DataGoesWithPod(ordinal))
 }
 
-fn beside_forced(members: &[Member], plan: &Plan) -> Option<Finding> {
-    let runs = members.iter().any(|member| member.name.contains(".recovery-"));
+/// A member whose PVC was deleted cannot be restarted without the flag, so another one has to replace it.
+fn beside_forced(
+    desired: &Desired,
+    observed: &Observed,
+    members: &[Member],
+    plan: &Plan,
+) -> Option<Finding> {
+    let runs = members.iter().any(|member| {
+        let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
+        member.name.contains(".recovery-")
+            && ordinal.is_none_or(|it| has_its_volume(observed, it, member.id))
+    });
     let action = plan.action.as_ref().filter(|_| runs)?;
     let harmless = matches!(
         action,

@@ -123,6 +123,9 @@ pub(super) fn refresh_first_file(
     let is_first_pod = report.term <= 2 || pod.restarts > 0;
     let file = observed.config.as_ref()?.get(&member_config::file_name(identity, 0))?;
     let is_due = is_recent && is_first_pod && !pod.refreshed && !pod.terminating;
-    (is_unseeded && is_due && member_config::joins_existing(file))
-        .then(|| Task::RefreshConfig { pod: identity.member(0), uid: pod.uid.clone() })
+    (is_unseeded
+        && is_due
+        && member_config::joins_existing(file)
+        && !member_config::forces_new_cluster(file))
+    .then(|| Task::RefreshConfig { pod: identity.member(0), uid: pod.uid.clone() })
 }

@@ -6,7 +6,9 @@
 //! do not find those who have the old authorities, so there is no leader from the moment when half of them have come
 //! back until a majority has: seconds.
 
-use super::{Action, Restart, rollout};
+use super::{
+    Action, Restart, Waiting, evacuate::takes_data_along, quorum, recovery_advice, rollout,
+};
 use crate::{
     observe::{Observed, PodView},
     validate::Desired,
@@ -22,10 +24,34 @@ fn is_locked(observed: &Observed, pod: &PodView) -> bool {
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
 
+/// The locked members that cannot be restarted, because their data would be deleted with their pods.
+fn on_deleted_claims(desired: &Desired, observed: &Observed) -> Vec<u32> {
+    let locked = observed.pods.iter().filter(|(_, pod)| is_locked(observed, pod));
+    locked
+        .map(|(ordinal, _)| *ordinal)
+        .filter(|it| takes_data_along(desired, observed, *it))
+        .collect()
+}
+
+/// The advice for such a member. No new member can join it first, so only the user can give up its copy of the data.
+pub(super) fn irreparable(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+    let ordinal = *on_deleted_claims(desired, observed).last()?;
+    let advice = recovery_advice::save_and_delete(desired, observed, ordinal);
+    let why =
+        format!("it trusts only a CA whose key is gone, so no new member can join it; {advice}");
+    Some(Waiting::VoterUnhealthy { member: desired.identity.member(ordinal), why })
+}
+
 /// Restarts one of them.
 pub(super) fn renew(desired: &Desired, observed: &Observed) -> Option<Action> {
+    let pinned = on_deleted_claims(desired, observed);
+    // Restarted members that are no majority would be cut off, and new writes would reach only the deleted volumes.
+    let voters = observed.status.members.iter().filter(|it| !it.learner).count();
+    if !pinned.is_empty() && voters.saturating_sub(pinned.len()) < quorum(voters) {
+        return None;
+    }
     let mut pods = observed.pods.iter().rev();
-    let (ordinal, pod) = pods.find(|(_, pod)| is_locked(observed, pod))?;
+    let (ordinal, pod) = pods.find(|(it, pod)| is_locked(observed, pod) && !pinned.contains(it))?;
     let mut others = observed.pods.iter().filter(|(other, _)| *other != ordinal);
     let came_back = |pod: &PodView| pod.accepted == desired.accepted;
     let replicas = usize::try_from(observed.stateful_set.as_ref()?.replicas).ok()?;

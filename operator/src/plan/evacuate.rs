@@ -6,7 +6,7 @@
 //! is made before one goes: a learner joins, votes, and only then the member is removed, one at a time
 //! and never below the wanted size.
 
-use super::{Action, Cluster, Damage, Removal, Restart, Step, Waiting, moves};
+use super::{Action, Cluster, Damage, Removal, Restart, Step, Waiting, distrust, moves};
 use crate::{
     api::MemberStatus,
     etcd::Member,
@@ -136,7 +136,7 @@ pub(super) fn spare(
 }
 
 /// Whether the volume of a member goes with its pod.
-fn takes_data_along(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+pub(super) fn takes_data_along(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     let member = desired.identity.member(ordinal);
     let known = observed.membership.members();
     // The record may be that of the member before.
@@ -145,6 +145,12 @@ fn takes_data_along(desired: &Desired, observed: &Observed, ordinal: u32) -> boo
     let records = observed.status.members.iter();
     let mut records = records.filter(|it| it.name == member && is_member(&it.id));
     is_going(observed, ordinal, records.next())
+}
+
+/// The reason to report while a member runs on a deleted PVC.
+pub(crate) fn going_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+    let replaceable = || Some(Waiting::VolumeGoing { member: going(desired, observed)? });
+    distrust::irreparable(desired, observed).or_else(replaceable)
 }
 
 /// Members that have their data on a volume that goes with their pods, by name.

@@ -8,7 +8,7 @@ use std::{cmp::Reverse, fmt};
 
 use jiff::Timestamp;
 
-use super::{Damage, damage, quorum, recover::hex};
+use super::{Damage, damage, evacuate, quorum, recover::hex};
 use crate::{api::MemberStatus, observe::Observed, validate::Desired};
 
 /// What has become of the voters that were known last.
@@ -60,7 +60,7 @@ impl LearnerCopy {
             let has_received_data = member.volume.is_some()
                 || observed.report_of(id).is_some()
                 || observed.unserved.get(&ordinal).is_some_and(|applied| *applied > 0);
-            let revision = observed.revisions.get(&ordinal).and_then(|it| i64::try_from(*it).ok());
+            let revision = observed.revision_of(ordinal);
             (has_received_data && damage::of(observed, ordinal, id, now).is_none())
                 .then_some(Self { ordinal, id, revision })
         });
@@ -77,9 +77,10 @@ impl Loss {
         }
         // What is agreed on is one sequence, so who knows more of it knows all that the others know,
         // whatever its term.
-        let revision = |it: &Survivor| observed.revisions.get(&it.ordinal).copied();
+        let revision = |it: &Survivor| observed.revision_of(it.ordinal);
+        let is_pinned = |it: &Survivor| evacuate::takes_data_along(desired, observed, it.ordinal);
         let survivors = &mut loss.survivors;
-        survivors.sort_by_key(|it| (Reverse((revision(it), it.index)), it.ordinal));
+        survivors.sort_by_key(|it| (Reverse((revision(it), it.index)), is_pinned(it), it.ordinal));
         loss
     }
 

@@ -62,7 +62,7 @@ pub use action::{Action, Removal, Restart};
 pub(crate) use approval::{is_late, last_index};
 pub use damage::Damage;
 pub(crate) use downgrade::is_prepared;
-pub(crate) use evacuate::going;
+pub(crate) use evacuate::{going, going_reason};
 pub use gate::{Gate, Refusal};
 pub(crate) use grow::LEARNER_DEADLINE;
 pub(crate) use in_place::{asked_before_restore, successor};
@@ -136,7 +136,8 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         plan.seeding = seed::clean_up(observed);
     }
     let mut tasks = backups::tasks(desired, observed, &plan, now);
-    tasks.extend(bootstrap::refresh_first_file(desired, observed, now));
+    let refresh = bootstrap::refresh_first_file(desired, observed, now);
+    tasks.extend(refresh.or_else(|| recover::refresh_forced_file(desired, observed)));
     let keeps_template = effective::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
@@ -337,6 +338,7 @@ fn known(
         }
         Step::Settled => {}
     }
+    plan.waiting = distrust::irreparable(desired, observed).or(plan.waiting);
     plan.with(rules::grow_volumes(desired, observed))
 }
 

@@ -35,7 +35,9 @@ pub(super) fn may_go(cluster: &Cluster<'_>, id: u64) -> Result<(), Refusal> {
 /// Leadership for the best of the other voters, if any of them is healthy. Where all members here are to leave, it goes to
 /// one that stays.
 pub(super) fn hand_over(cluster: &Cluster<'_>, from: u32, leaving: u64) -> Option<Action> {
-    if let Some(action) = pass_to_external(cluster, from).filter(|_| cluster.desired.size == 0) {
+    if cluster.desired.size == 0
+        && let Some(action) = pass_to_external(cluster, from)
+    {
         return Some(action);
     }
     let (to, id) = next_leader(cluster, leaving)?;

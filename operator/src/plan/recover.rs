@@ -24,9 +24,11 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Action, Cluster, Loss, Plan, Restart, Step, Survivor, Waiting,
-    approval::{is_another_outage, right_word, silent_long_enough},
-    damage, fence, first_trouble, others, quorum,
+    Action, Cluster, Loss, Plan, Restart, Step, Survivor, Task, Waiting,
+    approval::{is_another_outage, is_told, right_word, silent_long_enough},
+    damage,
+    evacuate::takes_data_along,
+    fence, first_trouble, others, quorum,
     recovery_advice::{Advice, advice, for_doomed},
     rollout,
 };
@@ -46,9 +48,6 @@ const SERVES_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
 /// A process publishes its name as soon as it leads.
 const NAMED_WITHIN: SignedDuration = SignedDuration::from_secs(5);
-
-/// What is told of a survivor that cannot be restarted.
-pub(super) const DOOMED: &str = "its volume claim was deleted, and its data goes with its pod: do not delete the pod; save the data with `etcdctl snapshot save`, or, where that gets no answer, copy `member/snap/db` out of its data dir";
 
 /// What to do while nobody answers for a majority of a cluster that had one.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
@@ -77,10 +76,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
         config.keys().filter_map(|file| member_config::ordinal_of_file(&desired.identity, file));
     let pods = from_files.max().map_or(0, |highest| highest + 1);
     let survivor = loss.survivors.first().filter(|_| may_act);
-    let is_doomed = |it: &Survivor| {
-        let claim = observed.claims.get(&it.ordinal);
-        claim.is_some_and(|claim| claim.terminating)
-    };
+    let is_doomed = |it: &Survivor| takes_data_along(desired, observed, it.ordinal);
     let has_advice = may_act || elsewhere.is_some();
     let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
         Some(survivor) => {
@@ -238,6 +234,10 @@ pub(super) fn finish(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let Some((ordinal, id, _)) = recovering(cluster) else {
         return Step::Settled;
     };
+    if takes_data_along(cluster.desired, cluster.observed, ordinal) {
+        // A restart would delete the only copy of the data. The member is replaced like any other whose PVC was deleted.
+        return Step::Settled;
+    }
     let member = cluster.desired.identity.member(ordinal);
     // It is alone, unless somebody has added a member by hand.
     if let Err(refusal) = cluster.gate.restart(id) {
@@ -257,6 +257,17 @@ pub(super) fn finish(cluster: &Cluster<'_>, now: Timestamp) -> Step {
         }),
         None => Step::Wait(Waiting::Recovering { member, trouble: cluster.trouble_of(ordinal) }),
     }
+}
+
+/// Makes the kubelet replace the file with `force-new-cluster` in a pod that cannot be restarted. If its container crashed, that
+/// file would remove the members that have joined since.
+pub(super) fn refresh_forced_file(desired: &Desired, observed: &Observed) -> Option<Task> {
+    let cluster = Cluster::of(desired, observed, observed.membership.members()?)?;
+    let (ordinal, ..) = recovering(&cluster)?;
+    let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
+    (takes_data_along(desired, observed, ordinal) && !is_told(observed)).then(|| {
+        Task::RefreshConfig { pod: desired.identity.member(ordinal), uid: pod.uid.clone() }
+    })
 }
 
 /// What only the others knew is lost to the cluster, and not to the user: before the survivor begins anew,

@@ -6,7 +6,7 @@
 use jiff::Timestamp;
 
 use super::{
-    Approval, Loss, Survivor, loss::LearnerCopy, others, recover::DOOMED,
+    Approval, Loss, Survivor, evacuate::takes_data_along, loss::LearnerCopy, others,
     restore_request::outage_start,
 };
 use crate::{
@@ -18,6 +18,10 @@ use crate::{
 };
 
 const NEVER_SERVED: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
+
+/// The advice for a member that cannot be restarted.
+const SAVE_FIRST: &str = "its PVC was deleted, and its data goes with its pod: do not delete the pod before you have saved the \
+    data with `etcdctl snapshot save` or, if that gets no answer, copied `member/snap/db` out of its data dir";
 
 /// A message, and the annotations that its commands set.
 #[derive(Default)]
@@ -62,18 +66,56 @@ pub(super) fn for_doomed(
     ordinal: u32,
     now: Timestamp,
 ) -> Advice {
-    let revision = observed.revisions.get(&ordinal).and_then(|it| i64::try_from(*it).ok());
+    let revision = observed.revision_of(ordinal);
     let stored = Restorable::of(in_store(observed)).in_store();
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
     let Some((stored, restore)) = stored.zip(restore(observed, now)) else {
-        return Advice { message: DOOMED.to_owned(), ..Advice::default() };
+        return Advice {
+            message: save_and_delete(desired, observed, ordinal),
+            ..Advice::default()
+        };
     };
     let message = format!(
         "its PVC was deleted, so it cannot be restarted. The backup store has all of its writes: restore revision {stored} with {}{}",
         restore.command(&desired.identity),
         fence_others(&desired.identity, observed)
     );
-    Advice { message, approvals: vec![restore] }
+    after_removal(&desired.identity, observed, Advice { message, approvals: vec![restore] })
+}
+
+/// How to save the data of a member whose PVC was deleted. The command that deletes its pod is named only if another volume or a
+/// backup is left to continue with.
+pub(super) fn save_and_delete(desired: &Desired, observed: &Observed, ordinal: u32) -> String {
+    let Identity { namespace, .. } = &desired.identity;
+    let has_lasting_copy = |it: &u32| {
+        let has_data = observed.answer_of(*it).is_some() || observed.unserved.contains_key(it);
+        has_data && !takes_data_along(desired, observed, *it)
+    };
+    let has_backup = observed
+        .backups
+        .as_ref()
+        .and_then(|it| it.latest.as_ref())
+        .is_some_and(|it| it.name.is_some());
+    if !has_backup && !observed.pods.keys().any(has_lasting_copy) {
+        return SAVE_FIRST.to_owned();
+    }
+    let member = desired.identity.member(ordinal);
+    format!(
+        "{SAVE_FIRST}. To continue without its copy: `kubectl delete pod {member} -n {namespace}`"
+    )
+}
+
+/// A restore does not start while external members vote, so the user has to give them up first.
+fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -> Advice {
+    if let Some((names, removal)) = others::removal_of_voters(identity, observed) {
+        let command = removal.command(identity);
+        advice.message = format!(
+            "confirm that {names} will never start again: {command}. Then, {}",
+            advice.message
+        );
+        advice.approvals.insert(0, removal);
+    }
+    advice
 }
 
 /// The advice while a voter that does not answer may still have the data. An external member counts until the user has
@@ -107,7 +149,7 @@ fn await_silent_voters(
 }
 
 fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) -> bool {
-    let revision = observed.revisions.get(&survivor.ordinal).and_then(|it| i64::try_from(*it).ok());
+    let revision = observed.revision_of(survivor.ordinal);
     let stored = Restorable::of(in_store(observed)).in_store();
     revision.is_some() && learner.revision > revision.max(stored)
 }
@@ -119,7 +161,7 @@ fn restore_learner(desired: &Desired, observed: &Observed, learner: &LearnerCopy
     let member = identity.member(learner.ordinal);
     let copy = format!("the learner {member} has a copy of the data (revision {revision})");
     if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
-        return format!("{copy}, but {DOOMED}");
+        return format!("{copy}, but {SAVE_FIRST}");
     }
     let (claim, directory) = (identity.claim(learner.ordinal), data_dir(learner.id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
@@ -176,7 +218,7 @@ fn with_survivor(
     let (identity, member) = (&desired.identity, &survivor.member);
     let recovery = Approval { annotation: RECOVERY_ANNOTATION, value: approval };
     let recover = format!("{}{}", recovery.command(identity), fence_others(identity, observed));
-    let revision = observed.revisions.get(&survivor.ordinal).and_then(|it| i64::try_from(*it).ok());
+    let revision = observed.revision_of(survivor.ordinal);
     let restorable =
         Restorable::of(Copies { volumes: revision.into_iter().collect(), ..in_store(observed) });
     let start = format!("{}if they cannot be brought back", warnings(desired, observed));
@@ -188,7 +230,11 @@ fn with_survivor(
              recover from {member} alone and lose the writes after that: {recover}",
             restore.command(identity)
         );
-        return Advice { message, approvals: vec![restore, recovery] };
+        return after_removal(
+            identity,
+            observed,
+            Advice { message, approvals: vec![restore, recovery] },
+        );
     }
     let compared = match (revision, restorable.in_store()) {
         _ if !knows_log(observed) => {

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     api::{AVAILABLE, EtcdClusterStatus, RESUMING, STOPPED},
     etcd::Member,
-    observe::{Observed, PodView},
+    observe::{Observed, PodView, StatefulSetView},
     resources::stateful_set::RENDERING,
     validate::Desired,
     version::EtcdVersion,
@@ -63,15 +63,20 @@ fn restart_helps(desired: &Desired, observed: &Observed, pod: &PodView, now: Tim
         || !effective::keeps_template(desired, observed, now)
 }
 
+/// The StatefulSet, if its controller has seen its current template.
+fn settled_set(observed: &Observed) -> Option<&StatefulSetView> {
+    observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
+}
+
 /// Whether the StatefulSet controller would create this pod from another template now.
 pub(super) fn predates_template(observed: &Observed, pod: &PodView) -> bool {
-    let set = observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating);
+    let set = settled_set(observed);
     set.is_some_and(|set| set.template != pod.template)
 }
 
 /// Restarts a broken member with the effective template, which need not be the one that the spec asks for.
 fn repair(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> Step {
-    let set = observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating);
+    let set = settled_set(observed);
     let is_kept = set.is_some() && effective::keeps_template(desired, observed, now);
     match observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) {
         Some(pod) => {
@@ -191,7 +196,7 @@ pub(crate) fn is_made_by_newer(observed: &Observed) -> bool {
 
 /// Whether a pod is only to be restarted, and its successor is made from the same template.
 fn comes_back_as_it_was(observed: &Observed, pod: &PodView) -> bool {
-    let set = observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating);
+    let set = settled_set(observed);
     pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
 }
 

@@ -66,7 +66,7 @@ pub enum Task {
     },
     /// Find out whether this cluster, made for a drill, has all that was backed up.
     CompareWithBackup(String),
-    /// Change the first member's pod in a way that matters to nobody, so that the kubelet brings its configuration file now.
+    /// Annotate a member's pod, so that the kubelet refreshes its configuration file now.
     RefreshConfig {
         /// Its name.
         pod: String,

@@ -102,7 +102,7 @@ fn refusal(
 
 /// Why a running cluster is not ready while a member whose PVC was deleted waits for its replacement.
 fn deleted_claim(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
-    let waiting = Waiting::VolumeGoing { member: plan::going(desired, observed)? };
+    let waiting = plan::going_reason(desired, observed)?;
     Some((waiting.reason(), waiting.to_string()))
 }
 
@@ -319,8 +319,8 @@ fn degraded(
     if let Some(waiting) = fault {
         return waits(DEGRADED, true, waiting);
     }
-    if let Some(member) = plan::going(desired, observed) {
-        return waits(DEGRADED, true, &Waiting::VolumeGoing { member });
+    if let Some(waiting) = plan::going_reason(desired, observed) {
+        return waits(DEGRADED, true, &waiting);
     }
     if sick > 0 {
         let message = format!("{sick} of {} voters do not answer healthy", gate.voters());

@@ -5,8 +5,9 @@ use operator::{
     api::EtcdClusterStatus,
     execute::Outcome,
     observe::{ClaimView, Observed},
-    plan::{Action, Question, Restart, audit::audit, plan},
+    plan::{Action, Question, Restart, Task, audit::audit, plan},
     report,
+    tls::CertificatesState,
     validate::Desired,
 };
 
@@ -109,4 +110,54 @@ fn a_member_that_answers_keeps_its_pod_although_the_kubelet_has_not_reported_it_
     observed.claims.remove(&2);
     observed.pods.get_mut(&2).expect("a pod").running = false;
     assert_eq!(action(&desired, &observed), None);
+}
+
+/// Deletes the PVCs of these members, and the Secrets with the key of the only CA that members trust.
+fn locked_out(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
+    let (desired, mut observed) = read(sketch);
+    observed.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
+    let useless = ["lost".to_owned()].into();
+    observed.certificates =
+        Some(CertificatesState { useless, not_after: None, trouble: None, note: None });
+    for ordinal in deleted {
+        observed.claims.get_mut(ordinal).expect("a PVC").terminating = true;
+    }
+    (desired, observed)
+}
+
+fn message(desired: &Desired, observed: &Observed) -> String {
+    let degraded =
+        status(desired, observed).conditions.into_iter().find(|it| it.type_ == "Degraded");
+    degraded.expect("a condition").message
+}
+
+#[test]
+fn a_lost_ca_is_repaired_around_a_member_whose_pvc_was_deleted() {
+    let (desired, observed) = locked_out(THREE, &[2]);
+    let restart = action(&desired, &observed);
+    assert!(matches!(restart, Some(Action::RestartPod { ordinal: 1, .. })), "{restart:?}");
+    assert!(message(&desired, &observed).contains("`kubectl delete pod demo-2 -n default`"));
+}
+
+#[test]
+fn the_last_lasting_copy_is_not_cut_off_from_a_majority_on_deleted_pvcs() {
+    let (desired, observed) = locked_out(THREE, &[0, 1]);
+    assert!(!matches!(action(&desired, &observed), Some(Action::RestartPod { .. })));
+    assert!(message(&desired, &observed).contains("`kubectl delete pod demo-1 -n default`"));
+}
+
+#[test]
+fn deleting_a_pod_is_not_advised_if_no_other_copy_would_be_left() {
+    let (desired, observed) = locked_out(THREE, &[0, 1, 2]);
+    let message = message(&desired, &observed);
+    assert!(message.contains("snapshot save") && !message.contains("kubectl delete"), "{message}");
+}
+
+#[test]
+fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
+    let (desired, mut observed) =
+        read("want 3 on 3.5.21 bootstrapped\n demo-0 leader recovery-1 old\n recovered 1");
+    observed.claims.get_mut(&0).expect("a PVC").terminating = true;
+    assert_eq!(action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
+    assert!(matches!(plan(&desired, &observed, NOW).tasks[..], [Task::RefreshConfig { .. }]));
 }

@@ -3,7 +3,12 @@
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::{
-    api::Continuous, execute::Outcome, observe::Observed, plan::plan, report, validate::Desired,
+    api::{Continuous, MemberStatus},
+    execute::Outcome,
+    observe::Observed,
+    plan::plan,
+    report,
+    validate::Desired,
 };
 
 use super::{backups::with_backups, sketch::NOW};
@@ -106,4 +111,25 @@ fn a_backup_in_another_store_is_requested_by_its_name() {
     assert_eq!(advice(&desired, &observed).1[0], RESTORE.replace("@latest", "b"));
     enable_log(&mut observed, Some(10));
     assert_eq!(advice(&desired, &observed).1[0], RESTORE);
+}
+
+#[test]
+fn external_voters_are_given_up_before_the_advised_restore() {
+    let (desired, mut observed) = with_survivor(2);
+    let external =
+        MemberStatus { name: "etcd0".into(), id: "e0".into(), ..MemberStatus::default() };
+    observed.status.members.push(external);
+    let (_, approvals) = advice(&desired, &observed);
+    assert_eq!(approvals, ["etcd.etcd.io/remove-members=5f3e1c00/e0", RESTORE, RECOVER]);
+}
+
+#[test]
+fn a_survivor_on_a_deleted_pvc_can_be_given_up_for_an_older_backup() {
+    let (desired, mut observed) = with_survivor(9);
+    observed.claims.get_mut(&0).expect("a PVC").terminating = true;
+    let message = plan(&desired, &observed, NOW).waiting.expect("advice").to_string();
+    assert!(
+        message.contains("snapshot save") && message.contains("kubectl delete pod demo-0"),
+        "{message}"
+    );
 }

@@ -48,8 +48,8 @@ fn annotation(command: &str) -> Option<Advice> {
 }
 
 fn deletion(command: &str) -> Option<(String, String)> {
-    let (kind, name) = command.strip_prefix("kubectl delete ")?.split_once(' ')?;
-    Some((kind.to_owned(), name.to_owned()))
+    let mut words = command.strip_prefix("kubectl delete ")?.split(' ');
+    Some((words.next()?.to_owned(), words.next()?.to_owned()))
 }
 
 /// How the user reacts to advice.

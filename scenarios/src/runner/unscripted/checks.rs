@@ -104,11 +104,16 @@ impl Run<'_> {
             if !keeps_members && look.members_agree(resource.wanted).is_err() {
                 return Ok(run.dead_end(look, resource).unwrap_or_else(|| stuck(resource)));
             }
+            let has_lasting_copy =
+                run.has_backup() || look.pods.iter().any(|pod| !pod.volume_going);
             let is_served =
                 run.oracles.last_write() > Some(began) && run.user.serves_new_client().await;
             Ok(match (is_served, resource.condition("Available")) {
                 (true, Some(true)) => Progress::Done,
                 (true, _) => stuck(resource),
+                (false, _) if !has_lasting_copy => {
+                    Progress::DeadEnd("all its PVCs are deleted, and it has no backup".to_owned())
+                }
                 (false, _) => {
                     Progress::Waiting("the members agree, but clients are not served".to_owned())
                 }
