@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::Door;
 
 /// Time allowed for one operation. Longer than an election takes, shorter than etcd's own 7 s.
-const DEADLINE: Duration = Duration::from_secs(3);
+pub const DEADLINE: Duration = Duration::from_secs(3);
 
 /// Time between a failure and the next attempt.
 pub const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);

@@ -29,7 +29,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-pub use connection::{Connection, PAUSE_AFTER_FAILURE};
+pub use connection::{Connection, DEADLINE as REQUEST_TIMEOUT, PAUSE_AFTER_FAILURE};
 pub(crate) use dice::Dice;
 pub use mix::Removals;
 pub use watcher::{Heard, Watcher};

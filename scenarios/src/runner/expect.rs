@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use chaos::Observation;
+use chaos::{Observation, traffic::REQUEST_TIMEOUT};
 
-use super::{Run, Stopped, data::holds};
+use super::{LOOK_EVERY, Run, Stopped, data::holds};
 use crate::{
     report::Verdict,
     run::Event,
@@ -86,11 +86,20 @@ impl Run<'_> {
             Expectation::NoStall { longest } => self.no_stall(expectation, *longest),
             Expectation::WritesReadable => self.read_back(expectation).await,
             Expectation::OwnUntouched => self.untouched(expectation).await,
-            Expectation::NoViolation => match self.violations().first() {
-                None => Ok(()),
-                Some(violation) => Err(unsafe_because(expectation, violation)),
-            },
+            Expectation::NoViolation => self.no_violation(expectation).await,
         }
+    }
+
+    /// A read may have seen a write whose request is still open, and which the history therefore lacks. So a violation in the
+    /// running history counts only if it remains after the open requests have ended.
+    async fn no_violation(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+        let mut violations = self.violations();
+        if !violations.is_empty() && !self.verify(&self.history()).violations.is_empty() {
+            self.user.pass(REQUEST_TIMEOUT + LOOK_EVERY).await;
+            let remaining = self.violations();
+            violations.retain(|it| remaining.iter().any(|other| other.invariant == it.invariant));
+        }
+        violations.first().map_or(Ok(()), |it| Err(unsafe_because(expectation, it)))
     }
 
     async fn drilled(&mut self, expectation: &Expectation, within: Span) -> Result<(), Stopped> {

@@ -174,6 +174,8 @@ impl Objects {
             let claim = self.label_of(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
+            // Nor has a seed or a restored backup any write of its own before its member has started.
+            let copies = copies.filter(Contents::has_had_leader);
             let data = copies.map(|contents| Data {
                 member: contents.member,
                 committed: contents.committed.index,

@@ -34,6 +34,14 @@ pub struct Mark {
     data: Option<Vec<u8>>,
 }
 
+impl Contents {
+    /// Whether a leader has committed an entry. Before that, the data dir has only its initial members or a restored snapshot.
+    #[must_use]
+    pub fn has_had_leader(&self) -> bool {
+        self.committed.term > 1
+    }
+}
+
 impl Disk {
     /// The data on it, by data dir.
     #[must_use]
