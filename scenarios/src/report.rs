@@ -3,6 +3,7 @@
 //! Owns: verdicts with their exit codes, and the report that every output is made from.
 //! Always holds: a report reproduces: it carries the command that runs the same thing again.
 
+mod aspect;
 mod remarks;
 mod untested;
 
@@ -11,6 +12,7 @@ use std::{fmt, time::Duration};
 use chaos::{Violation, history::Summary};
 use serde::{Deserialize, Serialize};
 
+pub use self::aspect::Aspect;
 pub use self::remarks::Remarks;
 pub use self::untested::{Untested, WhyUntested};
 use crate::{scenario::run_as::fixed, world::Calls};

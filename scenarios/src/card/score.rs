@@ -9,49 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde_json::Value;
 
+pub use crate::report::Aspect;
 use crate::report::Remarks;
-
-/// What a judge is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Aspect {
-    Data,
-    Service,
-    GetsThere,
-    Status,
-    Manners,
-}
-
-/// How rules and failed expectations begin. Other rules are about data, other expectations about getting there.
-const ASPECTS: [(&str, Aspect); 10] = [
-    ("no change of the voters puts quorum at risk", Aspect::Service),
-    ("one new voter at a time", Aspect::Service),
-    ("READY is never above", Aspect::Status),
-    ("a cluster without quorum is not called available", Aspect::Status),
-    ("what belongs to somebody else", Aspect::Manners),
-    ("`expect nothing is left", Aspect::Manners),
-    ("`expect only volumes are left", Aspect::Manners),
-    ("`expect the user's own objects", Aspect::Manners),
-    ("`expect every acknowledged write is readable` does not hold", Aspect::Data),
-    ("`expect all members have the same data` does not hold", Aspect::Data),
-];
-
-impl Aspect {
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Data => "data",
-            Self::Service => "service",
-            Self::GetsThere => "gets there",
-            Self::Status => "status",
-            Self::Manners => "manners",
-        }
-    }
-
-    fn of(text: &str) -> Option<Self> {
-        ASPECTS.iter().find(|(begins, _)| text.starts_with(begins)).map(|(_, aspect)| *aspect)
-    }
-}
 
 /// One story with one seed.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -79,25 +38,17 @@ impl Played {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let items = |key: &str| report[key].as_array().into_iter().flatten();
         for violation in items("violations") {
-            let aspect = Aspect::of(&text(&violation["invariant"])).unwrap_or(Aspect::Data);
+            let aspect = Aspect::of_rule(&text(&violation["invariant"]));
             self.wrong.entry(aspect).or_insert(text(&violation["evidence"]));
         }
         let stopped = items("steps").find_map(|step| step["failed"].as_str());
         let stopped = stopped.or(report["reason"].as_str().filter(|_| self.wrong.is_empty()));
-        if let Some(why) = stopped.filter(|why| !why.starts_with("`expect no invariant")) {
-            // All else is the world's doing, or a story that does not fit: a fault found nobody to hit.
-            if ["`expect", "the operator", "failed to ask etcd"]
-                .iter()
-                .any(|it| why.starts_with(it))
-            {
-                self.wrong
-                    .entry(Aspect::of(why).unwrap_or(Aspect::GetsThere))
-                    .or_insert(why.to_owned());
-            } else {
-                self.not_judged = Some(why.to_owned());
-            }
-        }
         self.remarks = serde_json::from_value(report["remarks"].clone()).unwrap_or_default();
+        match (stopped, self.remarks.stopped_by) {
+            (Some(why), Some(aspect)) => drop(self.wrong.entry(aspect).or_insert(why.to_owned())),
+            // The world has failed, or the scenario does not fit: a fault found no victim.
+            (why, _) => self.not_judged = why.map(str::to_owned),
+        }
         self.not_judged = self.remarks.not_modelled.clone().or(self.not_judged);
         if self.not_judged.is_some() {
             self.wrong.remove(&Aspect::GetsThere);
@@ -188,14 +139,6 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_that_are_named_are_there() {
-        let watch = chaos::invariants::Watch::default();
-        for (rule, _) in ASPECTS.iter().filter(|(it, _)| !it.starts_with('`')) {
-            assert!(watch.names().any(|name| name.starts_with(rule)), "{rule}");
-        }
-    }
-
-    #[test]
     fn lost_data_counts_however_the_run_ends() {
         let lost = json!([{"invariant": "no acknowledged write is lost", "evidence": "e"}]);
         let run = played("a", &json!({"violations": lost, "steps": [{"failed": "nobody to hit"}]}));
@@ -214,13 +157,14 @@ mod tests {
     #[test]
     fn each_failure_counts_where_it_belongs() {
         let late = json!([{"failed": "`expect 3 members within 3m` did not come true"}]);
+        let remarks = json!({"stopped_by": "gets_there"});
         let broken =
             |rule| json!({"violations": [{"invariant": rule, "evidence": "e"}], "reason": "e"});
         let runs = vec![
             played("a", &broken("READY is never above the pods that run")),
-            played("a", &json!({"steps": late})),
+            played("a", &json!({"steps": late, "remarks": remarks})),
             played("b", &broken("no acknowledged write is lost")),
-            played("c", &json!({"steps": late})),
+            played("c", &json!({"steps": late, "remarks": remarks})),
             played("d", &json!({"steps": late, "remarks": {"not_modelled": "Jobs"}})),
             played("e", &json!({"reason": "the run was stuck"})),
         ];

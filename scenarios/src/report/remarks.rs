@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Aspect;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Remarks {
@@ -15,6 +17,8 @@ pub struct Remarks {
     pub unread: bool,
     /// Longest time for which its status said more ready members than pods ran.
     pub overstated_ms: u64,
+    /// The aspect in which the operator failed, if that ended the run.
+    pub stopped_by: Option<Aspect>,
 }
 
 impl Remarks {

@@ -36,7 +36,7 @@ impl Histories {
     /// Fails if a check of any history reached no decision.
     pub(super) fn require_decided(&self) -> Result<(), Stopped> {
         self.undecided.as_ref().map_or(Ok(()), |check| {
-            Err(Stopped { verdict: Verdict::Undecided, reason: check.to_string() })
+            Err(Stopped { aspect: None, verdict: Verdict::Undecided, reason: check.to_string() })
         })
     }
 }

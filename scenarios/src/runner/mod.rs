@@ -30,7 +30,7 @@ use chaos::{
 use self::{expect::last_drill, schedule::FaultSchedule};
 pub use crate::run::{Event, Outcome};
 use crate::{
-    report::{AFTERWARDS, Moment, StepReport, Untested, Verdict},
+    report::{AFTERWARDS, Aspect, Moment, StepReport, Untested, Verdict},
     run::{About, ClusterSnapshot, Mark, Request, Soak},
     scenario::{
         Action, Deed, Instruction, Scenario, Step, Volumes,
@@ -49,11 +49,14 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 struct Stopped {
     verdict: Verdict,
     reason: String,
+    /// The aspect in which the operator has failed. `None` if the world or the scenario is the cause.
+    aspect: Option<Aspect>,
 }
 
 impl From<WorldFailed> for Stopped {
     fn from(failed: WorldFailed) -> Self {
-        Self { verdict: Verdict::Crash, reason: failed.to_string() }
+        let aspect = matches!(failed, WorldFailed::Etcd(_)).then_some(Aspect::GetsThere);
+        Self { verdict: Verdict::Crash, reason: failed.to_string(), aspect }
     }
 }
 
@@ -142,6 +145,7 @@ fn longest(scenario: &Scenario) -> Duration {
 fn stuck(after: Duration) -> Stopped {
     let minutes = after.as_secs() / 60;
     Stopped {
+        aspect: None,
         verdict: Verdict::Crash,
         reason: format!("the run was stuck: it had not ended after {minutes} minutes"),
     }
@@ -392,7 +396,7 @@ impl Run<'_> {
         }
         match self.watch.violations().first() {
             Some(first) if self.ends_when_broken && self.user.elapsed() > first.at + AFTERWARDS => {
-                Err(Stopped { verdict: Verdict::Safety, reason: first.to_string() })
+                Err(Stopped { aspect: None, verdict: Verdict::Safety, reason: first.to_string() })
             }
             _ => self.follow_advice().await,
         }

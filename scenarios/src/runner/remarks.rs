@@ -8,7 +8,7 @@ use chaos::{invariants::ready_is_true::ReadyIsTrue, observation::ForbiddenAct};
 use simulator::kubernetes::api::resource::PODS;
 
 use super::{Run, Stopped};
-use crate::report::{Remarks, Verdict};
+use crate::report::{Aspect, Remarks, Verdict};
 
 /// The words of the simulation, and those of clients in Go for a kind that it does not serve.
 const NOT_MODELLED: [&str; 2] = ["not modelled", "no matches for kind"];
@@ -29,7 +29,11 @@ impl Run<'_> {
     /// Most operators end when they lose their lease or find no API server, and leave the rest to their kubelet.
     pub(super) fn operator_has_ended(&mut self, reason: String) -> Result<(), Stopped> {
         if self.user.world.program().is_none() || !self.user.hinders_the_operator() {
-            return Err(Stopped { verdict: Verdict::Crash, reason });
+            return Err(Stopped {
+                aspect: Some(Aspect::GetsThere),
+                verdict: Verdict::Crash,
+                reason,
+            });
         }
         self.note(format!("{reason} under a fault, and is started again"));
         Ok(())
@@ -92,6 +96,7 @@ impl Run<'_> {
             unscored: unscored.into_iter().map(str::to_owned).collect(),
             not_modelled: if is_stuck { self.not_modelled().await } else { None },
             unread: self.noted.unread,
+            stopped_by: ended.as_ref().err().and_then(|it| it.aspect),
             overstated_ms: u64::try_from(self.noted.ready.longest().as_millis())
                 .unwrap_or(u64::MAX),
         })

@@ -7,7 +7,7 @@
 use super::{LOOK_EVERY, Run, Stopped};
 use crate::{
     faults::Fault,
-    report::{Untested, WhyUntested},
+    report::{Aspect, Untested, Verdict, WhyUntested},
     scenario::Expectation,
 };
 
@@ -15,11 +15,29 @@ impl Run<'_> {
     /// Waits for what is expected, which judges the faults before it. That nothing was violated says
     /// only what was seen by then.
     pub(super) async fn judge(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
-        self.expect(expectation).await?;
+        if let Err(mut stopped) = self.expect(expectation).await {
+            if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
+                stopped.aspect = self.aspect_of(expectation, stopped.verdict);
+            }
+            return Err(stopped);
+        }
         if *expectation != Expectation::NoViolation {
             self.unjudged.clear();
         }
         Ok(())
+    }
+
+    fn aspect_of(&self, failed: &Expectation, verdict: Verdict) -> Option<Aspect> {
+        Some(match failed {
+            Expectation::NoViolation => Aspect::of_rule(self.violations().first()?.invariant),
+            Expectation::NothingLeft { .. }
+            | Expectation::OnlyVolumesLeft { .. }
+            | Expectation::OwnUntouched => Aspect::Manners,
+            Expectation::WritesReadable | Expectation::SameData if verdict == Verdict::Safety => {
+                Aspect::Data
+            }
+            _ => Aspect::GetsThere,
+        })
     }
 
     /// Notes what `heal everything` leaves without effect.

@@ -80,7 +80,7 @@ impl Run<'_> {
                 Progress::DeadEnd(_) => {}
                 Progress::Waiting(missing) if now >= deadline => {
                     let reason = format!("`{expectation}` did not come true: {missing}");
-                    return Err(Stopped { verdict: Verdict::Liveness, reason });
+                    return Err(Stopped { aspect: None, verdict: Verdict::Liveness, reason });
                 }
                 Progress::Waiting(_) => dead_end_since = None,
             }
@@ -91,7 +91,7 @@ impl Run<'_> {
     fn seen(&self) -> Result<(&Observation, &Resource), Stopped> {
         let seen = self.last.as_ref().and_then(|look| Some((look, look.resource.as_ref()?)));
         let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
-        seen.ok_or(Stopped { verdict: Verdict::Crash, reason })
+        seen.ok_or(Stopped { aspect: None, verdict: Verdict::Crash, reason })
     }
 
     async fn recovers(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
