@@ -76,7 +76,7 @@ pub(crate) use workload_identity::google_audiences;
 /// The annotation of the CRD by which a newer one is known.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// Goes up with every change of the CRD.
-pub(crate) const CRD_REVISION: u32 = 26;
+pub(crate) const CRD_REVISION: u32 = 27;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]

@@ -140,8 +140,9 @@ fn probes_and_scraping_follow_the_port_of_http_address() {
             assert_eq!(*ports, json!([{"name": "http", "containerPort": 9090}]), "{helm}");
             assert_eq!(pod["metadata"]["annotations"]["prometheus.io/port"], "9090", "{helm}");
         }
-        for address in ["", "0.0.0.0", "[::]", "[::]:0"] {
-            let error = rendered(&helm, &json!({"httpAddress": address})).expect_err("no port");
+        for address in ["", "0.0.0.0", "[::]", "[::]:0", "127.0.0.1:8080", "localhost:8080"] {
+            let error = rendered(&helm, &json!({"httpAddress": address}))
+                .expect_err("unreachable for probes");
             assert!(error.contains("httpAddress"), "{error}");
         }
     }

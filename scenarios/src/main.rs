@@ -10,16 +10,14 @@ use scenarios::{
 };
 use tracing_subscriber::{EnvFilter, Layer, layer::SubscriberExt, util::SubscriberInitExt};
 
-/// What a shell reports of a program that SIGPIPE has ended.
-const EXIT_NO_READER: i32 = 128 + 13;
-
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     // A simulation says what is in the way if this comes too late; other commands need it not.
     let _ = simulator::determinism::prepare_process();
-    end_with_the_reader();
+    report_failed_output();
+    operator::broken_pipe::exit_quietly();
     show_logs();
     match Cli::try_parse() {
         Ok(cli) => commands::execute(cli),
@@ -31,13 +29,12 @@ fn main() -> ExitCode {
     }
 }
 
-/// A reader who has seen enough, as in `scenarios list | head`, is no failure; `println!` panics then.
-fn end_with_the_reader() {
+/// Turns the panic of a failed `println!`, such as on a full disk, into an error message.
+fn report_failed_output() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>();
         match text.and_then(|text| text.strip_prefix("failed printing to stdout: ")) {
-            Some(why) if why.contains("Broken pipe") => std::process::exit(EXIT_NO_READER),
             Some(why) => {
                 let mut errors = std::io::stderr();
                 // Nobody may read these either.

@@ -165,3 +165,10 @@ fn a_run_whose_check_runs_out_of_budget_is_undecided() {
     assert_eq!((outcome.verdict, outcome.violations), (Verdict::Undecided, vec![]));
     assert!(outcome.reason.is_some_and(|it| it.starts_with("could not decide")));
 }
+
+#[test]
+fn a_closed_standard_error_causes_no_panic() {
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_scenarios"));
+    command.args(["run", "nonesuch"]).stderr(std::io::pipe().expect("a pipe").1);
+    assert_eq!(command.status().expect("it starts").code(), Some(141));
+}

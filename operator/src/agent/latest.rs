@@ -156,7 +156,7 @@ mod tests {
     }
     use Object::*;
 
-    async fn latest(objects: &[Object]) -> Result<Reached, String> {
+    async fn store_with(objects: &[Object]) -> Arc<dyn ObjectStore> {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let (folder, mut history) =
             (Path::from("shop/demo/u"), History { cluster: 7, recoveries: 0 });
@@ -190,6 +190,11 @@ mod tests {
                 Recovery => history.recoveries += 1,
             }
         }
+        store
+    }
+
+    async fn latest(objects: &[Object]) -> Result<Reached, String> {
+        let store = store_with(objects).await;
         let clusters =
             by_uid(&store, &"shop/demo/u".parse().expect("a name"), "").await.expect("a listing");
         let found = find(&store, &clusters["u"]).await.map_err(|why| why.to_string())?;
@@ -240,5 +245,24 @@ mod tests {
             let error = latest(&objects).await.expect_err(cause);
             assert!(error.contains(cause) && error.contains(way_on), "{error}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_revision_is_reached_past_a_backup_without_its_snapshot() {
+        use crate::{agent::find, moment::Moment};
+        let store =
+            store_with(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
+        let wanted = find::Wanted {
+            from: crate::agent::LATEST,
+            by_name: false,
+            to: Some(Moment::Revision(22)),
+            prefix: "",
+            reader: None,
+            through_log: false,
+            keys: &Default::default(),
+        };
+        let cluster = "shop/demo/u".parse().expect("a name");
+        let reached = find::find(&store, &wanted, &cluster).await.expect("found").reached();
+        assert_eq!((reached.revision, reached.skipped), (22, vec!["b3".to_owned()]));
     }
 }

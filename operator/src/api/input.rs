@@ -363,6 +363,10 @@ mod tests {
             (json!({"version": "v3.6.17"}), json!({"version": "3.6.17"})),
             (json!({"version": " 3.6.17\n"}), json!({"version": "3.6.17"})),
             (json!({"size": 3.0}), json!({"size": 3})),
+            (
+                json!({"podTemplate": {"spec": {"imagePullSecrets": [{"name": "a"}], "securityContext": {"runAsUser": 7}}}}),
+                json!({"podTemplate": {"imagePullSecrets": [{"name": "a"}], "securityContext": {"runAsUser": 7}}}),
+            ),
             (json!({"storage": "8GiB"}), json!({"storage": {"size": "8Gi"}})),
             (
                 json!({"storage": {"retentionPolicy": "delete", "storageclassname": "fast"}}),

@@ -104,7 +104,8 @@ pub struct TlsStatus {
     /// Secret with which clients connect: `ca.crt`, `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret_name: Option<String>,
-    /// When the members' certificate ends. Those that the operator makes are renewed four months before.
+    /// When the server certificate expires, or a client or peer certificate whose renewal is overdue. The operator renews its
+    /// own certificates four months before they expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub not_after: Option<Time>,

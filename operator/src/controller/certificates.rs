@@ -30,7 +30,7 @@ use crate::{
     resources::tls as render,
     tls::{
         Certificates, CertificatesState, ExternalCertificate, InUse, Others, Signers, TlsClient,
-        TlsFailed, Wanted, expires,
+        TlsFailed, Wanted,
     },
 };
 use issued::Issued;
@@ -284,7 +284,7 @@ impl Look<'_> {
             client: Some(client),
             accepted: Some(self.accepted_name(in_use)),
             state: Some(CertificatesState {
-                not_after: Some(expires(&server.certificate)?),
+                not_after: Some(in_use.first_expiry(self.now())?),
                 trouble,
                 note: None,
                 useless,

@@ -217,6 +217,7 @@ mod tests {
             "metadata": {"name": "demo", "namespace": "shop", "uid": "u1"},
             "spec": {"podTemplate": {"metadata": {"annotations": {apparmor: "unconfined"}}, "spec": {
                 "hostNetwork": true,
+                "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "a"}]}},
                 "serviceAccountName": "etcd",
                 "readinessGates": [{"conditionType": "example.com/registered"}],
                 "initContainers": [owner, {"name": "proxy", "image": "p", "restartPolicy": "Always"}],
@@ -239,5 +240,6 @@ mod tests {
         });
         assert_eq!(json!(template.spec), expected);
         assert!(template.metadata.annotations.is_empty());
+        assert!(template.affinity.is_none_or(|it| it.pod_anti_affinity.is_none()));
     }
 }

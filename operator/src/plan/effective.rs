@@ -128,7 +128,7 @@ fn cannot_start(pod: &PodView, now: Timestamp) -> bool {
     !pod.running && is_late && !is_starting && !has_lost_data
 }
 
-/// Whether a voter runs but has never become ready, although all other pods are. That is how a bad edit stops a rollout.
+/// Whether a voter runs but has never become ready, although the cluster has a quorum. That is how a bad edit stops a rollout.
 fn never_gets_ready(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let name = desired.identity.member(ordinal);
     let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
@@ -137,7 +137,8 @@ fn never_gets_ready(desired: &Desired, observed: &Observed, ordinal: u32, now: T
         if *other == ordinal {
             !pod.ready && pod.withdrawn.is_none() && pod.started.is_some_and(is_late)
         } else {
-            pod.ready
+            // With a confirmed majority, a lost quorum does not explain an unready pod.
+            pod.ready || observed.membership.is_confirmed()
         }
     };
     is_voter && observed.pods.iter().all(is_as_expected)

@@ -7,7 +7,10 @@
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde_json::{Value, json};
 
-use super::{agent_pod::BACKUP_LABEL, metadata};
+use super::{
+    agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
+    metadata,
+};
 use crate::{
     api::NetworkPolicyOptions,
     desired::Desired,
@@ -58,6 +61,7 @@ fn besides_the_operator(others: &[NetworkPolicyPeer]) -> Vec<Value> {
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/managed-by": "etcd-operator"}}}),
         // Without that label where members have to keep away from it.
         json!({"podSelector": {"matchExpressions": [{"key": BACKUP_LABEL, "operator": "Exists"}]}}),
+        json!({"podSelector": {"matchExpressions": [{"key": CLUSTER_LABEL, "operator": "Exists"}]}}),
     ];
     all.extend(others.iter().map(|it| json!(it)));
     all

@@ -30,7 +30,7 @@ const NEXT_LIVES: SignedDuration = DAY.saturating_mul(7300);
 const SUCCEEDED_BEFORE: SignedDuration = DAY.saturating_mul(730);
 const LEAF_LIVES: SignedDuration = DAY.saturating_mul(365);
 /// A third of that: time for whoever does not notice at once that there is a new one.
-const RENEWED_BEFORE: SignedDuration = DAY.saturating_mul(120);
+pub(super) const RENEWED_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Clocks differ.
 const VALID_BEFORE: SignedDuration = SignedDuration::from_hours(1);
 /// All certificates have ended by then that somebody may have read beside an earlier list of authorities. So clients that

@@ -257,3 +257,23 @@ async fn a_delete_of_100_000_keys_is_stored() {
         follower.end().await.expect("it ends well");
     }
 }
+
+#[tokio::test]
+async fn a_revision_above_32_mib_is_stored_in_fragments() {
+    for release in releases() {
+        let data = tempfile::tempdir().expect("a folder");
+        let member = Member::start(&release, data.path(), free_port(), free_port()).await;
+        let (mut client, folders) = (member.client(None).await, Folders::new());
+        for key in 0..70 {
+            client
+                .put(format!("big/{key}/{}", "k".repeat(512 << 10)), "", None)
+                .await
+                .expect("written");
+        }
+        back_up(&folders, member.port, "b", "2026-12-20T06:00:00Z", &[]).await;
+        let follower = Follower::start(&folders, member.port);
+        client.delete("big/", Some(DeleteOptions::new().with_prefix())).await.expect("deleted");
+        stored(&folders, revision(&mut client).await).await;
+        follower.end().await.expect("it ends well");
+    }
+}

@@ -160,3 +160,9 @@ fn members_on_reused_volumes_start_on_their_old_release_until_the_backup_is_made
     cluster.1.backups = Some(Backups::default());
     assert!(keeps_template(&cluster));
 }
+
+#[test]
+fn an_edit_reaches_two_members_that_never_get_ready() {
+    let broken = HEALTHY.replace(" voter", " voter unready old");
+    assert!(!keeps_template(&with_pending_edit(&broken)));
+}

@@ -47,6 +47,7 @@ fn a_typo_is_told_and_the_cluster_is_looked_after_as_before() {
         stage.create(3).await;
         stage.until_settled(3).await;
         let before = pods(&stage).await;
+        let suites = |list| json!({"flags": {"cipher-suites": list}});
         for (wrong, place) in [
             (json!({"size": 11}), "spec.size"),
             (json!({"version": "latest"}), "version"),
@@ -55,6 +56,11 @@ fn a_typo_is_told_and_the_cluster_is_looked_after_as_before() {
             (json!({"options": {"quotaBackendBytes": "much"}}), "spec.options.quotaBackendBytes"),
             (json!({"tls": {"secretRef": {"name": "a"}, "issuerRef": {"name": "b"}}}), "spec.tls"),
             (json!({"backup": {"store": {}}}), "spec.backup.store"),
+            (json!({"tls": {}, "options": suites("TLS_AES_128_GCM_SHA256")}), "HTTP/2"),
+            (
+                json!({"tls": {}, "options": suites("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256")}),
+                "ECDSA",
+            ),
         ] {
             apply_by_force(&stage, &wrong).await;
             let told = async || {
@@ -217,6 +223,20 @@ fn a_cluster_of_another_operator_is_left_alone() {
         let told =
             events.iter().filter(|it| it.reason.as_deref() == Some("ManagedByOtherOperator"));
         assert!(told.count() > 0, "{events:?}");
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn a_new_cluster_with_an_invalid_spec_has_an_observed_generation() {
+    let run = simulate(71, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        apply_by_force(&stage, &json!({"size": 3, "version": "latest"})).await;
+        stage.until("rejected", async || stage.condition("Ready").await.1 == "InvalidSpec").await;
+        let status = stage.status().await;
+        assert_eq!(status["observedGeneration"], 1, "{status}");
+        let conditions = status["conditions"].as_array().expect("conditions");
+        assert!(conditions.iter().all(|it| it["observedGeneration"] == 1), "{status}");
     });
     run.expect("a simulation");
 }

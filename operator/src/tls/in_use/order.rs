@@ -4,12 +4,12 @@
 //! Always holds: a step never leaves a member and a client that refuse each other. Each is a function of what is
 //! in use, what is wanted and the time, so nothing has to be remembered.
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{InUse, Others, Wanted, wanted::both};
 use crate::tls::{
     Authorities, Pair, Signers, TlsFailed,
-    authority::Holder,
+    authority::{Holder, RENEWED_BEFORE},
     certificate::{expires, leads_to, names_of},
 };
 
@@ -89,6 +89,19 @@ impl InUse {
         let next = Self { authorities, accepted, peers_accepted, ..next };
         let changed = if next == *self { self.changed } else { wanted.now };
         Ok(Self { changed, ..next })
+    }
+
+    /// When the server certificate expires, or an earlier client or peer certificate whose renewal is overdue. That happens
+    /// while the members have yet to restart for a new CA.
+    pub(crate) fn first_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsFailed> {
+        let mut first = expires(&self.server.certificate)?;
+        for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {
+            let end = expires(&pair.certificate)?;
+            if end.duration_since(now) < RENEWED_BEFORE {
+                first = first.min(end);
+            }
+        }
+        Ok(first)
     }
 
     fn with_new_certificates(&self, wanted: &Wanted<'_>) -> Result<Self, TlsFailed> {

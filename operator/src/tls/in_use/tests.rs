@@ -260,3 +260,13 @@ fn what_has_ended_is_replaced_at_once() {
     let next = first.next(&wanted(&signers, &names(), false, day(500))).expect("a step");
     assert!(next.server != first.server && next.operator != first.operator);
 }
+
+#[test]
+fn the_first_expiry_counts_a_client_certificate_that_was_not_renewed() {
+    let (signers, first) = begun();
+    let renewed = first.next(&wanted(&signers, &names(), true, day(250))).expect("a step");
+    let end = |pair: &Pair| expires(&pair.certificate).expect("a date");
+    assert_eq!(renewed.first_expiry(day(250)).expect("a date"), end(&renewed.server));
+    let overdue = InUse { user: first.user.clone(), ..renewed };
+    assert_eq!(overdue.first_expiry(day(250)).expect("a date"), end(&first.user));
+}
