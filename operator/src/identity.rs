@@ -390,11 +390,6 @@ pub fn data_dir(member_id: u64) -> String {
     format!("{DATA_MOUNT}/{member_id:016x}")
 }
 
-/// The inverse of [`data_dir`].
-pub(crate) fn member_of_data_dir(dir: &str) -> Option<u64> {
-    u64::from_str_radix(dir.strip_prefix(DATA_MOUNT)?.strip_prefix('/')?, 16).ok()
-}
-
 pub(crate) fn cluster_id(mut members: Vec<u64>) -> u64 {
     members.sort_unstable();
     let mut hash = Sha1::new();

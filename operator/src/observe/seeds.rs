@@ -21,7 +21,7 @@ use crate::{
     page::{labelled, metric},
     resources::{
         pod::CONTAINER,
-        seed_pod::{SEED_INPUTS, member_id, seed_pod_name},
+        seed_pod::{SEED_INPUTS, SEED_MEMBER, seed_pod_name},
     },
 };
 
@@ -66,7 +66,7 @@ fn seed(pod: &Pod) -> SeedView {
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
     let view = views::pod(pod);
     SeedView {
-        member: member_id(pod),
+        member: pod.annotations().get(SEED_MEMBER).and_then(|id| u64::from_str_radix(id, 16).ok()),
         has_data: view.ready,
         pod: view,
         // etcd exits with an error when its pod is deleted.

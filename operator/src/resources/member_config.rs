@@ -17,7 +17,7 @@ use crate::{
     api::flag_lines,
     desired::Desired,
     etcd::Member,
-    identity::{Identity, METRICS_PORT, data_dir, member_of_data_dir},
+    identity::{DATA_MOUNT, Identity, METRICS_PORT, data_dir},
 };
 
 const EXISTING: &str = "initial-cluster-state: existing";
@@ -231,7 +231,9 @@ pub fn forces_new_cluster(file: &str) -> bool {
 /// The ID of the member that a file is for, read from the name of its data dir.
 #[must_use]
 pub fn member_id(file: &str) -> Option<u64> {
-    member_of_data_dir(setting(file, "data-dir")?)
+    let dir = setting(file, "data-dir")?;
+    let id = dir.strip_prefix(DATA_MOUNT)?.strip_prefix('/')?;
+    u64::from_str_radix(id, 16).ok()
 }
 
 /// Where the others reach the member that a file is for.

@@ -7,13 +7,12 @@
 //! It runs etcd rather than `etcdutl`, because some etcd images lack that program, and because it has to keep running: the
 //! scheduler ignores finished pods when it applies anti-affinity.
 
-use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::{agent_template::never_ready, annotated, member_config, metadata_of_members, pod};
 use crate::{
     desired::Desired,
-    identity::{Identity, METRICS_PORT, cluster_id, data_dir, member_of_data_dir},
+    identity::{Identity, METRICS_PORT, cluster_id, data_dir},
 };
 
 /// The annotation of a PVC with the size and pod template that it was created for.
@@ -25,6 +24,9 @@ pub(crate) const SEED_LIMIT: &str = "etcd.etcd.io/seed-limit";
 /// The annotation of a seed pod with its [`InitialCluster::inputs`].
 pub(crate) const SEED_INPUTS: &str = "etcd.etcd.io/seed-inputs";
 
+/// The annotation of a seed pod with the ID of its member.
+pub(crate) const SEED_MEMBER: &str = "etcd.etcd.io/seed-member";
+
 /// The loopback address, on a port that the kernel chooses.
 const UNREACHABLE: &str = "http://127.0.0.1:0";
 
@@ -35,8 +37,6 @@ pub(super) const NO_ROUTE: [(&str, &str); 4] = [
     ("NO_PROXY", ""),
     ("no_proxy", ""),
 ];
-
-const DATA_DIR_FLAG: &str = "--data-dir=";
 
 /// Name of the seed pod for a member. It does not end in a number, so it cannot be the name of another cluster's member.
 pub(crate) fn seed_pod_name(identity: &Identity, ordinal: u32) -> String {
@@ -116,6 +116,8 @@ pub(crate) fn seed_pod(
         }
     }
     metadata["annotations"][SEED_INPUTS] = json!(cluster.inputs(desired, claim_uid));
+    metadata["annotations"][SEED_MEMBER] =
+        json!(format!("{:x}", cluster.member_id(identity, ordinal)));
     // The user's init containers may read these, as well as the host name.
     metadata["labels"]["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
     metadata["labels"]["statefulset.kubernetes.io/pod-name"] = json!(identity.member(ordinal));
@@ -128,14 +130,6 @@ pub(crate) fn seed_pod(
     add_volumes(&mut spec, identity, ordinal);
     run_isolated(&mut spec["containers"][0], arguments(identity, cluster, ordinal));
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
-}
-
-/// The ID of the member whose data directory this seed pod creates.
-pub(crate) fn member_id(seed: &Pod) -> Option<u64> {
-    let containers = seed.spec.iter().flat_map(|spec| &spec.containers);
-    let mut arguments =
-        containers.filter(|it| it.name == pod::CONTAINER).flat_map(|it| it.args.iter().flatten());
-    member_of_data_dir(arguments.find_map(|it| it.strip_prefix(DATA_DIR_FLAG))?)
 }
 
 /// Adds the PVC, as the StatefulSet controller would. The members' ConfigMap does not exist yet.
@@ -178,7 +172,7 @@ fn arguments(identity: &Identity, cluster: &InitialCluster, ordinal: u32) -> Vec
     let peers = member_config::initial_cluster(identity, 0..cluster.members);
     vec![
         format!("--name={}", identity.member(ordinal)),
-        format!("{DATA_DIR_FLAG}{}", data_dir(cluster.member_id(identity, ordinal))),
+        format!("--data-dir={}", data_dir(cluster.member_id(identity, ordinal))),
         format!("--initial-cluster={peers}"),
         "--initial-cluster-state=new".to_owned(),
         format!("--initial-cluster-token={}", cluster.token),
