@@ -60,6 +60,10 @@ pub(crate) fn is_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else {
         return false;
     };
+    if observed.recorded_others(&desired.identity).next().is_some() {
+        // The databases of external members are not prepared, and a new member of the earlier release could not join them.
+        return false;
+    }
     let has_begun = observed.stateful_set.as_ref().is_some_and(|set| {
         set.image.as_deref().and_then(release) == Some(downgrade.to)
             || set.template.as_ref() == Some(&downgraded(desired.clone()).template_hash)

@@ -3,7 +3,9 @@
 //! The member may have served clients while the operator was down. Restoring again would roll back their writes without notice,
 //! so it needs a new request. That request names the creation time of the member's pod, and therefore counts only once.
 
-use super::{Plan, damage, recovery_advice::request_at, restore};
+use jiff::Timestamp;
+
+use super::{Plan, damage, recovery_advice::request_at, restore, restore_request::outage_start};
 use crate::{
     desired::RestoreSource,
     observe::{Observed, PodView},
@@ -17,7 +19,7 @@ pub(super) fn await_request(desired: &Desired, observed: &Observed) -> Option<Pl
     if is_requested_since(observed, pod) {
         return None;
     }
-    let request = pod.and_then(|pod| Some(request_at(&source.backup, observed, pod.created?)));
+    let request = stamp(observed, pod).map(|time| request_at(&source.backup, observed, time));
     let member = desired.identity.member(0);
     let advice =
         request.iter().map(|it| format!("; to restore again: {}", it.command(&desired.identity)));
@@ -76,6 +78,11 @@ fn lost<'a>(
 
 fn is_requested_since(observed: &Observed, pod: Option<&PodView>) -> bool {
     let requested = observed.restore_request.as_ref().and_then(|it| it.outage);
-    let created = pod.and_then(|pod| pod.created);
-    created.is_some() && requested == created
+    requested.is_some() && requested == stamp(observed, pod)
+}
+
+/// The time in the request. If the operator's clock is ahead, the pod seems older than the outage, and the request would be
+/// rejected as one for an earlier outage.
+fn stamp(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
+    Some(pod?.created?).max(outage_start(observed))
 }

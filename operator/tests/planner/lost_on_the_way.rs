@@ -47,8 +47,9 @@ fn restoring(sketch: &str, replaces: Option<&str>) -> (Desired, Observed) {
 
 /// An in-place restore whose member was started, and exits because its data directory is empty.
 fn started_without_data() -> (Desired, Observed) {
-    let sketch =
-        format!("want 1 on 3.5.21 bootstrapped\n demo-0 voter {LOST}\n membership unknown");
+    let sketch = format!(
+        "want 1 on 3.5.21 bootstrapped\n demo-0 voter {LOST}\n membership unknown\n unavailable 90s"
+    );
     let (desired, mut observed) = restoring(&sketch, Some("c"));
     let claim = observed.claims.get_mut(&0).expect("a PVC");
     (claim.restored, claim.replaces) = (Some("b".to_owned()), Some("c".to_owned()));
@@ -57,8 +58,9 @@ fn started_without_data() -> (Desired, Observed) {
     (desired, observed)
 }
 
-fn request_again(observed: &mut Observed) {
-    let outage = observed.pods[&0].created;
+fn request_again(desired: &Desired, observed: &mut Observed) {
+    let value = plan(desired, observed, NOW).approvals.remove(0).value;
+    let outage = value.rsplit_once("outage-").and_then(|(_, time)| time.parse().ok());
     observed.restore_request = Some(RestoreRequest { outage, ..RestoreRequest::default() });
 }
 
@@ -80,7 +82,7 @@ fn a_backup_is_not_restored_again_unasked_over_a_member_that_may_have_served() {
 #[test]
 fn a_new_request_restores_the_backup_again() {
     let (desired, mut observed) = started_without_data();
-    request_again(&mut observed);
+    request_again(&desired, &mut observed);
     let discard = Task::DiscardRestoredData { claim: "u".to_owned() };
     assert_eq!(plan(&desired, &observed, NOW).tasks, [discard]);
 
@@ -98,7 +100,7 @@ fn a_new_request_restores_the_backup_again() {
 #[test]
 fn a_request_to_restore_again_counts_for_one_pod_only() {
     let (desired, mut observed) = started_without_data();
-    request_again(&mut observed);
+    request_again(&desired, &mut observed);
     observed.pods.get_mut(&0).expect("a pod").created = Some(NOW);
     assert_eq!(plan(&desired, &observed, NOW).tasks, []);
 }
