@@ -22,6 +22,8 @@ pub struct Loss {
     pub silent: Vec<(String, String)>,
     /// They run and have their data, the most advanced first.
     pub survivors: Vec<Survivor>,
+    /// External members that answer. They have their data, but the operator cannot restart them.
+    pub external: Vec<String>,
     /// Those of all that see a leader: when most do, quorum is not lost, only slow to answer.
     pub led: usize,
 }
@@ -94,7 +96,10 @@ impl Loss {
         let name = member.name.clone();
         let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), hex(&member.id))
         else {
-            return self.silent.push((name, "it is not ours".to_owned()));
+            return match hex(&member.id).and_then(|id| observed.report_of(id)) {
+                Some(_) => self.external.push(name),
+                None => self.silent.push((name, "it is an external member".to_owned())),
+            };
         };
         let report = observed.report_of(id);
         self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
@@ -130,6 +135,8 @@ impl fmt::Display for Loss {
             let term = term.map_or("no clients".to_owned(), |term| format!("raft term {term}"));
             parts.push(format!("{member} has its data ({term}, index {index})"));
         }
+        parts
+            .extend(self.external.iter().map(|member| format!("{member} has its data (external)")));
         f.write_str(&parts.join("; "))
     }
 }

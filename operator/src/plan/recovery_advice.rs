@@ -47,6 +47,9 @@ pub(super) fn advice(
         }
         return advice;
     }
+    if let Some(message) = from_external(observed, loss) {
+        return Advice { message, ..Advice::default() };
+    }
     let waiting = await_silent_voters(&desired.identity, observed, loss, learner.is_some());
     let Some(mut advice) = waiting else {
         return without_survivor(desired, observed, learner.as_ref(), now);
@@ -118,6 +121,20 @@ fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -
     advice
 }
 
+/// The advice while an external member answers. A recovery beside it could end in a split brain.
+fn from_external(observed: &Observed, loss: &Loss) -> Option<String> {
+    loss.external.first()?;
+    let answers = observed.others.answers.iter();
+    let voters =
+        answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(|it| !it.learner)?)));
+    let (url, _) = voters.max_by_key(|(_, report)| report.applied_index)?;
+    Some(format!(
+        "the operator cannot recover a cluster from external members. If the other voters cannot be brought back, run \
+         `etcdctl snapshot save --endpoints={url} etcd.db`, and create an EtcdCluster of another name from that file \
+         (spec.bootstrap.restore.file). Or stop the external members for good, to continue with the volumes or backups here"
+    ))
+}
+
 /// The advice while a voter that does not answer may still have the data. An external member counts until the user has
 /// named it in the `remove-members` annotation.
 fn await_silent_voters(
@@ -126,10 +143,7 @@ fn await_silent_voters(
     loss: &Loss,
     has_learner: bool,
 ) -> Option<Advice> {
-    let may_return = |member: &str| {
-        identity.ordinal_of_name(member).is_some() || observed.others.reports().next().is_some()
-    };
-    let silent = loss.silent.iter().find(|(member, _)| may_return(member));
+    let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
     let (mut steps, mut approvals) = (Vec::new(), Vec::new());
     if let Some((member, _)) = silent {
         steps.push(format!("{member} still has its volume: bring back its node"));

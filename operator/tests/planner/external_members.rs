@@ -97,3 +97,25 @@ fn the_only_own_voter_passes_leadership_to_an_external_one_before_it_restarts() 
     assert!(matches!(plan.action, Some(Action::PassLeadership { .. })), "{plan:?}");
     assert_eq!(audit(&desired, &observed, &plan), []);
 }
+
+#[test]
+fn a_snapshot_of_an_external_member_is_advised_when_only_those_have_data() {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         other etcd0 voter
+         demo-0 voter down
+         claim 0 other
+         demo-1 voter down
+         claim 1 other",
+    );
+    let own = std::mem::take(&mut observed.status.members);
+    let all = report::member_statuses(&desired, &observed, NOW).into_iter();
+    observed.status.members = all.filter(|it| it.name == "etcd0").chain(own).collect();
+    observed.status.members.dedup_by_key(|it| it.name.clone());
+    observed.membership = Membership::Unknown { why: "no leader".to_owned() };
+    let message = plan(&desired, &observed, NOW).waiting.expect("advice").to_string();
+    assert!(
+        message.contains("etcd0 has its data") && message.contains("snapshot save --endpoints="),
+        "{message}"
+    );
+}

@@ -39,6 +39,11 @@ pub(crate) fn names_database(resource: &Resource, pod: &str, member: u64) -> boo
     resource.conditions.iter().any(|it| it.message.contains(&source))
 }
 
+/// Whether a condition recommends taking a snapshot of an external member.
+pub(crate) fn names_external_snapshot(resource: &Resource) -> bool {
+    resource.conditions.iter().any(|it| it.message.contains("`etcdctl snapshot save --endpoints="))
+}
+
 fn annotation(command: &str) -> Option<Advice> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
     // The shell fills in the time, and the user the name of the newest backup.

@@ -141,6 +141,13 @@ impl Run<'_> {
                 "the source of its data is rejected ({reason})"
             )));
         }
+        let has_external_copy = look.others.iter().any(|pod| pod.member.is_some());
+        if reason == "QuorumLost" && has_external_copy && advice::names_external_snapshot(resource)
+        {
+            return Some(Progress::DeadEnd(
+                "the conditions name the copy of an external member, which the simulated user does not restore".to_owned(),
+            ));
+        }
         if !oracles.is_damaged || self.has_backup() || !WITHOUT_QUORUM.contains(&reason) {
             return None;
         }
@@ -255,6 +262,15 @@ impl Run<'_> {
         self.patiently(async |user, _| user.apply(&name, &manifest).await).await?;
         self.poll(expectation, async |run| {
             let new = run.patiently(async |user, _| user.cluster_object(&name).await).await?;
+            // These are the scheduler's words.
+            if new
+                .as_ref()
+                .is_some_and(|it| it["status"]["conditions"].to_string().contains(" Insufficient "))
+            {
+                return Ok(Progress::DeadEnd(
+                    "the nodes have no room for a second cluster".to_owned(),
+                ));
+            }
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
                 return Ok(Progress::Waiting(
                     "a new cluster with the same spec does not start".to_owned(),
