@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{PersistentVolumeClaim, Pod},
+};
 use kube::{
     ResourceExt,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
@@ -453,4 +456,51 @@ fn the_backup_of_a_drill_stays_until_the_drill_is_over() {
         long_until(&stage, "pruned", is_gone).await;
     })
     .unwrap();
+}
+
+#[test]
+fn a_restored_cluster_has_its_id_before_its_first_member_exists() {
+    simulate(91, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        begin_with_backup(&stage, 1, json!({})).await;
+        delete_everything(&stage).await;
+        restore(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
+        while stage.status().await["phase"] != "Running" {
+            let has_members = !stage.all::<StatefulSet>().await.is_empty();
+            let status = stage.status().await;
+            assert!(!has_members || status["clusterID"].is_string(), "{status}");
+            sleep(Duration::from_millis(10)).await;
+        }
+        let restore = stage.status().await["restore"].take();
+        assert!(restore["phase"] == "Completed" && restore["revision"].is_i64(), "{restore}");
+    })
+    .expect("a simulation");
+}
+
+#[test]
+fn an_in_place_restore_that_loses_its_volume_goes_on_only_with_a_new_request() {
+    simulate(92, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        begin_with_backup(&stage, 1, json!({})).await;
+        let first_pod = async || {
+            stage.objects::<Pod>().get_opt("demo-0").await.expect("an answer")?.metadata.uid
+        };
+        let before = first_pod().await;
+        let earlier = restore_in_place(&stage, "b").await;
+        while first_pod().await.is_none_or(|it| Some(it) == before) {
+            sleep(Duration::from_millis(10)).await;
+        }
+        stage.delete_pod_and_volume(0).await;
+        let has_lost = async || stage.condition("Degraded").await.2.contains("lost its data");
+        stage.until("the loss is reported", has_lost).await;
+        sleep(Duration::from_mins(1)).await;
+        let status = stage.status().await;
+        assert_eq!(status["clusterID"], earlier.as_str());
+        let request = status["pendingApprovals"][0]["value"].as_str().expect("a request");
+        stage.annotate("etcd.etcd.io/restore", request).await;
+        until_replaced(&stage, &earlier).await;
+        stage.until_settled(1).await;
+        assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
+    })
+    .expect("a simulation");
 }

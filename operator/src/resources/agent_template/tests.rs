@@ -123,6 +123,7 @@ fn pods_have_what_a_mesh_or_a_policy_asks_for_and_are_no_members() {
         let mut annotations = pod["metadata"]["annotations"].clone();
         let annotations = annotations.as_object_mut().expect("annotations");
         annotations.remove("kubectl.kubernetes.io/default-container");
+        annotations.remove(crate::resources::agent_pod::PEER_URL);
         assert_eq!(json!(annotations), json!({"linkerd.io/inject": "disabled"}));
         assert!(pod["spec"]["readinessGates"][0].is_object(), "it gets no clients");
     }
