@@ -53,7 +53,9 @@ pub async fn observe(
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Observed {
-    seeds::probe(&mut observed.seeds, dial).await;
+    if observed.status.cluster_id.is_none() {
+        seeds::probe(&mut observed.seeds, dial).await;
+    }
     observed.status.guest |= others::is_guest_pruned(identity, &observed);
     let (reports, answers) = futures::join!(
         reports(identity, &observed, dial, connections),
@@ -163,7 +165,7 @@ async fn metrics<const N: usize>(
 }
 
 /// Entries that a member has applied. After a restart these are all that it knows to be agreed on.
-pub(super) const APPLIED: &str = "etcd_server_proposals_applied_total";
+const APPLIED: &str = "etcd_server_proposals_applied_total";
 /// The revision of its store.
 const REVISION: &str = "etcd_debugging_mvcc_current_revision";
 /// Databases that are on their way to a member.

@@ -8,11 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{
-    PodView,
-    look::{APPLIED, STRAGGLER_WITHIN},
-    views,
-};
+use super::{PodView, look::STRAGGLER_WITHIN, views};
 use crate::{
     api::MAX_SIZE,
     backend::Dial,
@@ -24,6 +20,8 @@ use crate::{
         seed_pod::{SEED_INPUTS, SEED_MEMBER, seed_pod_name},
     },
 };
+
+const WAL_SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 
 /// Characters of a container's last log line that a condition quotes.
 const LONGEST_CAUSE: usize = 300;
@@ -79,13 +77,16 @@ fn seed(pod: &Pod) -> SeedView {
     }
 }
 
-/// Reads the metrics of seeds that run but are not ready yet. The kubelet's probe would take up to a second longer.
+/// Reads the metrics of running seeds. They show the data directory up to a second before the readiness probe does, and show that
+/// it is on disk. Readiness counts only for a seed that the operator cannot reach.
 pub(super) async fn probe(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) {
-    let starting = seeds.values_mut().filter(|seed| seed.pod.runs_on() && !seed.has_data);
-    join_all(starting.map(async |seed| {
+    let running = seeds.values_mut().filter(|seed| seed.pod.runs_on());
+    join_all(running.map(async |seed| {
         let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };
-        let page = timeout(STRAGGLER_WITHIN, dial.page(ip, METRICS_PORT, "/metrics")).await;
-        seed.has_data = page.is_ok_and(|page| page.is_ok_and(|it| has_bootstrapped(&it, member)));
+        let page = dial.page(ip, METRICS_PORT, "/metrics");
+        if let Ok(Ok(metrics)) = timeout(STRAGGLER_WITHIN, page).await {
+            seed.has_data = has_bootstrapped(&metrics, member);
+        }
     }))
     .await;
 }
@@ -93,8 +94,9 @@ pub(super) async fn probe(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) 
 /// Whether these metrics are from this member, and it has saved the initial membership. With `hostNetwork`, another etcd on the
 /// node may answer.
 fn has_bootstrapped(metrics: &str, member: u64) -> bool {
+    // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before that.
     labelled(metrics, "etcd_server_id", &format!("server_id=\"{member:x}\"")).is_some()
-        && metric(metrics, APPLIED).is_some_and(|entries| entries > 0)
+        && metric(metrics, WAL_SYNCS).is_some_and(|syncs| syncs >= 3)
 }
 
 /// The containers that have ended, by name.
@@ -130,11 +132,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn metrics_count_only_from_the_seed_itself_once_it_has_applied_an_entry() {
+    fn metrics_count_only_from_the_seed_itself_once_it_has_saved_the_membership() {
         let metrics =
-            |id, applied| format!("etcd_server_id{{server_id=\"{id}\"}} 1\n{APPLIED} {applied}\n");
+            |id, syncs| format!("etcd_server_id{{server_id=\"{id}\"}} 1\n{WAL_SYNCS} {syncs}\n");
         assert!(has_bootstrapped(&metrics("a1", 3), 0xa1));
-        assert!(!has_bootstrapped(&metrics("a1", 0), 0xa1));
+        assert!(!has_bootstrapped(&metrics("a1", 2), 0xa1));
         assert!(!has_bootstrapped(&metrics("b2", 3), 0xa1));
     }
 

@@ -14,6 +14,9 @@ pub(super) fn metrics(server: &Arc<Server>) -> String {
         // Writing to a string cannot fail.
         let _ = writeln!(text, "# TYPE {name} gauge\n{name} {}", numeral(value));
     }
+    // A lower bound: two syncs create the write-ahead log, and one more saves its first entries.
+    let syncs = 2 + u8::from(server.look(Member::applied) > 0);
+    let _ = writeln!(text, "etcd_disk_wal_fsync_duration_seconds_count {syncs}");
     let local = server.look(Member::id);
     let _ =
         writeln!(text, "# TYPE etcd_server_id gauge\netcd_server_id{{server_id=\"{local:x}\"}} 1");
