@@ -37,8 +37,9 @@ fn on_deleted_claims(desired: &Desired, observed: &Observed) -> Vec<u32> {
 pub(super) fn irreparable(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let ordinal = *on_deleted_claims(desired, observed).last()?;
     let advice = recovery_advice::save_and_delete(desired, observed, ordinal);
-    let why =
-        format!("it trusts only a CA whose key is gone, so no new member can join it; {advice}");
+    let why = format!(
+        "it trusts only a CA whose private key was lost, so no replacement can connect to it; {advice}"
+    );
     Some(Waiting::VoterUnhealthy { member: desired.identity.member(ordinal), why })
 }
 
@@ -50,16 +51,20 @@ pub(super) fn renew(desired: &Desired, observed: &Observed) -> Option<Action> {
     if !pinned.is_empty() && voters.saturating_sub(pinned.len()) < quorum(voters) {
         return None;
     }
-    let mut pods = observed.pods.iter().rev();
-    let (ordinal, pod) = pods.find(|(it, pod)| is_locked(observed, pod) && !pinned.contains(it))?;
-    let mut others = observed.pods.iter().filter(|(other, _)| *other != ordinal);
-    let came_back = |pod: &PodView| pod.accepted == desired.accepted;
     let replicas = usize::try_from(observed.stateful_set.as_ref()?.replicas).ok()?;
-    if observed.pods.len() < replicas
-        || !others.all(|(_, pod)| pod.runs_on() && (pod.ready || came_back(pod)))
-    {
+    if observed.pods.len() < replicas {
         return None;
     }
+    let can_be_left = |(ordinal, pod): (&u32, &PodView)| {
+        let name = desired.identity.member(*ordinal);
+        let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
+        // A learner with the new CA exits until the voters trust it too.
+        (pod.runs_on() || !is_voter) && (pod.ready || pod.accepted == desired.accepted)
+    };
+    let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
+        let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
+        is_locked(observed, pod) && !pinned.contains(ordinal) && others.all(can_be_left)
+    })?;
     rollout::restart(desired, observed, *ordinal).map(|_| Action::RestartPod {
         ordinal: *ordinal,
         uid: pod.uid.clone(),

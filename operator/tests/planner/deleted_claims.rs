@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 use operator::{
     api::EtcdClusterStatus,
     execute::Outcome,
-    observe::{ClaimView, Observed},
+    observe::{ClaimView, Observed, PodView},
     plan::{Action, Question, Restart, Task, audit::audit, plan},
     report,
     tls::CertificatesState,
@@ -160,4 +160,19 @@ fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
     observed.claims.get_mut(&0).expect("a PVC").terminating = true;
     assert_eq!(action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
     assert!(matches!(plan(&desired, &observed, NOW).tasks[..], [Task::RefreshConfig { .. }]));
+}
+
+#[test]
+fn a_learner_that_cannot_join_does_not_hold_up_the_repair_of_a_lost_ca() {
+    let sketch = format!("{}\n demo-3 learner", THREE.replace("want 3", "want 4"));
+    let (desired, mut observed) = locked_out(&sketch, &[]);
+    let crashed = PodView {
+        accepted: desired.accepted.clone(),
+        template: observed.pods[&0].template.clone(),
+        ..PodView::default()
+    };
+    observed.pods.insert(3, crashed);
+    observed.claims.insert(3, observed.claims[&0].clone());
+    let restart = action(&desired, &observed);
+    assert!(matches!(restart, Some(Action::RestartPod { ordinal: 2, .. })), "{restart:?}");
 }
