@@ -89,7 +89,7 @@ pub enum BackupFailed {
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchFailed>),
     /// The same for want of a key, whatever has become of this backup.
-    #[error("the backup store cannot restore {0} without its key")]
+    #[error("the backup store cannot restore {0} without the decryption key")]
     NoKey(String, #[source] Box<FetchFailed>),
     /// There is no memory for it.
     #[error("failed to pack the snapshot")]

@@ -259,7 +259,7 @@ const PROMISES: [Promise; 5] = [
     ),
     (
         "cluster_certificate_expiry_timestamp_seconds",
-        "Unix time at which the members' certificate ends",
+        "Unix time of status.tls.notAfter, when the first certificate expires",
         |look| look.certificate_ends,
     ),
 ];

@@ -150,7 +150,9 @@ impl Stores {
         let pod = read(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::owned(&*pod, identity).then(|| agent_pod(&pod))?;
         if pod.annotations().get(PEER_URL).is_some_and(|url| *url != identity.peer_url(0)) {
-            let message = "the peer URL changed during the restore, which starts again".to_owned();
+            let message =
+                "spec.tls changed the peer URL during the restore; the operator retries it"
+                    .to_owned();
             view.state = AgentState::Failed { message, finished: None };
         }
         Some(view)

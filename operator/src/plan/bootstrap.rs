@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// A kubelet refreshes a mounted ConfigMap by itself within this time.
-const REFRESHED_WITHIN: SignedDuration = SignedDuration::from_mins(3);
+pub(super) const REFRESHED_WITHIN: SignedDuration = SignedDuration::from_mins(3);
 
 /// Whether the cluster ever had an ID: recorded in the status, or in a member's configuration. That of a member
 /// that begins with a backup looks like one that has started before.

@@ -60,10 +60,6 @@ pub(crate) fn is_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else {
         return false;
     };
-    if observed.recorded_others(&desired.identity).next().is_some() {
-        // The databases of external members are not prepared, and a new member of the earlier release could not join them.
-        return false;
-    }
     let has_begun = observed.stateful_set.as_ref().is_some_and(|set| {
         set.image.as_deref().and_then(release) == Some(downgrade.to)
             || set.template.as_ref() == Some(&downgraded(desired.clone()).template_hash)
@@ -71,5 +67,7 @@ pub(crate) fn is_prepared(desired: &Desired, observed: &Observed) -> bool {
     let members = observed.membership.members();
     let all_answer =
         members.is_some_and(|all| all.iter().all(|it| observed.report_of(it.id).is_some()));
-    (has_begun || all_answer) && unprepared(observed, downgrade.to).is_none()
+    // The databases of external members are not prepared, and a new member of the earlier release could not join them.
+    let has_external = observed.recorded_others(&desired.identity).next().is_some();
+    (has_begun || all_answer && !has_external) && unprepared(observed, downgrade.to).is_none()
 }

@@ -34,7 +34,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
         // The status names it next, and from then on it is a cluster like any other.
         return Some(restore::waiting(None, None, false));
     }
-    let lost = || lost_restore::await_request(desired, observed).map(with_way_back);
+    let lost = || lost_restore::await_request(desired, observed);
     if has_begun(&desired.identity, observed) {
         let reverted = take_back::plan(desired, observed);
         return reverted.or_else(lost).or_else(|| Some(start(desired, observed, now)));
@@ -52,7 +52,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     let runs = set.is_some_and(|set| set.replicas > 0);
     if let Some(view) = &observed.restore
         && observed.is_restore_source_unknown()
-        && !runs
+        && (!runs || is_between_clusters(desired, observed))
     {
         // Whoever has stopped for a backup does not start for a question without an answer.
         return Some(restore::waiting(None, view.source.clone().err(), false));
@@ -83,10 +83,14 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     }))
 }
 
+/// Whether the configuration names the restored member, and that member does not serve.
+fn is_between_clusters(desired: &Desired, observed: &Observed) -> bool {
+    lost_restore::started_ids(desired, observed).is_some() && !observed.membership.is_confirmed()
+}
+
 /// Stops all members. After a failed start, the old configuration comes back, so that the user can still withdraw the request.
 fn stop(desired: &Desired, observed: &Observed) -> Plan {
-    let is_retry = lost_restore::started_ids(desired, observed).is_some()
-        && !observed.membership.is_confirmed();
+    let is_retry = is_between_clusters(desired, observed);
     let config = Some(recover::recorded(desired, observed)).filter(|it| is_retry && !it.is_empty());
     Plan { config, replicas: Some(0), ..restore::waiting(None, None, false) }
 }

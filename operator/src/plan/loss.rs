@@ -98,7 +98,7 @@ impl Loss {
         else {
             return match hex(&member.id).and_then(|id| observed.report_of(id)) {
                 Some(_) => self.external.push(name),
-                None => self.silent.push((name, "it is an external member".to_owned())),
+                None => self.silent.push((name, "external".to_owned())),
             };
         };
         let report = observed.report_of(id);

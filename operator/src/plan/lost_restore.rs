@@ -5,7 +5,12 @@
 
 use jiff::Timestamp;
 
-use super::{Plan, damage, recovery_advice::request_at, restore, restore_request::outage_start};
+use super::{
+    Plan, damage,
+    recovery_advice::{SAVE_FIRST, request_at},
+    restore,
+    restore_request::outage_start,
+};
 use crate::{
     desired::RestoreSource,
     observe::{Observed, PodView},
@@ -16,18 +21,25 @@ use crate::{
 /// Waits for the user, if the restored data is lost and the user has not asked for another attempt.
 pub(super) fn await_request(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let (source, pod) = lost(desired, observed)?;
+    let member = desired.identity.member(0);
+    if pod.is_some_and(PodView::runs_on) && observed.claims.get(&0).is_some_and(|it| it.terminating)
+    {
+        // The operator cannot reach the member, which may be serving from the only copy.
+        return Some(restore::waiting(None, Some(format!("{member}: {SAVE_FIRST}")), true));
+    }
     if is_requested_since(observed, pod) {
         return None;
     }
     let request = stamp(observed, pod).map(|time| request_at(&source.backup, observed, time));
-    let member = desired.identity.member(0);
     let advice =
         request.iter().map(|it| format!("; to restore again: {}", it.command(&desired.identity)));
     let trouble = format!(
-        "{member} lost its data after it was started with the backup, and any writes since then are lost{}",
+        "{member} lost its data after the restore, and any writes since then are lost{}",
         advice.collect::<String>()
     );
     Some(Plan {
+        // After a scale to 0 there is no pod whose creation time the request could name.
+        replicas: observed.pods.is_empty().then_some(1),
         approvals: request.into_iter().collect(),
         ..restore::waiting(None, Some(trouble), true)
     })
@@ -41,8 +53,9 @@ pub(super) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool 
 /// The IDs of the restored cluster and its member, if the configuration names that member.
 pub(super) fn started_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
     let replaces = observed.status.cluster_id.as_ref()?;
-    let on_claim = observed.claims.get(&0).and_then(|it| it.restored.as_ref());
-    let requested = source(observed).map(|it| &it.backup);
+    let on_claim = observed.claims.get(&0).and_then(|it| it.restored.as_deref());
+    let requested = observed.restore_request.as_ref().and_then(|it| it.value.split('/').nth(1));
+    let requested = source(observed).map(|it| it.backup.as_str()).or(requested.map(str::trim));
     let mut ids = on_claim
         .into_iter()
         .chain(requested)
@@ -61,7 +74,6 @@ fn lost<'a>(
     observed: &'a Observed,
 ) -> Option<(&'a RestoreSource, Option<&'a PodView>)> {
     let (source, (_, member)) = (source(observed)?, started_ids(desired, observed)?);
-    let is_started = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
     let pod = observed.pods.get(&0).filter(|pod| !pod.terminating);
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let is_lost = match claim.and_then(|it| it.restored.as_deref()) {
@@ -73,7 +85,7 @@ fn lost<'a>(
             .is_some_and(|words| words.tell_of_a_loss()),
         None => true,
     };
-    (is_started && is_lost && observed.report_of(member).is_none()).then_some((source, pod))
+    (is_lost && observed.report_of(member).is_none()).then_some((source, pod))
 }
 
 fn is_requested_since(observed: &Observed, pod: Option<&PodView>) -> bool {

@@ -34,6 +34,8 @@ pub(crate) fn pending_approvals(plan: &Plan) -> Vec<PendingApproval> {
             .map(|key| (key, Some(earlier.uid.clone())))
             .into(),
         Waiting::QuorumLost { .. }
+        | Waiting::Restoring { .. }
+        | Waiting::Recovering { .. }
         | Waiting::MembershipUnknown { .. }
         | Waiting::OthersStay { .. }
         | Waiting::OtherMembers { .. }

@@ -26,6 +26,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     Action, Cluster, Loss, Plan, Restart, Step, Survivor, Task, Waiting,
     approval::{is_another_outage, is_told, right_word, silent_long_enough},
+    bootstrap::REFRESHED_WITHIN,
     damage,
     evacuate::takes_data_along,
     fence, first_trouble, others, quorum,
@@ -234,11 +235,18 @@ pub(super) fn finish(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let Some((ordinal, id, _)) = recovering(cluster) else {
         return Step::Settled;
     };
-    if takes_data_along(cluster.desired, cluster.observed, ordinal) {
-        // A restart would delete the only copy of the data. The member is replaced like any other whose PVC was deleted.
-        return Step::Settled;
-    }
     let member = cluster.desired.identity.member(ordinal);
+    if takes_data_along(cluster.desired, cluster.observed, ordinal) {
+        // A restart would delete the only copy of the data. Once its file has lost the flag, the member is replaced instead.
+        let recovered = cluster.observed.status.recovered_at.as_ref();
+        let is_refreshed = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.refreshed)
+            || recovered.is_some_and(|it| now.duration_since(it.0) > REFRESHED_WITHIN);
+        return if is_refreshed {
+            Step::Settled
+        } else {
+            Step::Wait(Waiting::Recovering { member, trouble: None })
+        };
+    }
     // It is alone, unless somebody has added a member by hand.
     if let Err(refusal) = cluster.gate.restart(id) {
         let step = format!("restart {member} without force-new-cluster");

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     agent::LATEST_TARGET,
+    etcd::MemberReport,
     identity::{DATA_MOUNT, Identity, RECOVERY_ANNOTATION, RESTORE_ANNOTATION, data_dir},
     observe::{OUTAGE, Observed},
     restorable::{Copies, Restorable, Source},
@@ -20,7 +21,7 @@ use crate::{
 const NEVER_SERVED: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
 
 /// The advice for a member that cannot be restarted.
-const SAVE_FIRST: &str = "its PVC was deleted, and its data goes with its pod: do not delete the pod before you have saved the \
+pub(super) const SAVE_FIRST: &str = "its PVC was deleted, and its data goes with its pod: do not delete the pod before you have saved the \
     data with `etcdctl snapshot save` or, if that gets no answer, copied `member/snap/db` out of its data dir";
 
 /// A message, and the annotations that its commands set.
@@ -104,7 +105,7 @@ pub(super) fn save_and_delete(desired: &Desired, observed: &Observed, ordinal: u
     }
     let member = desired.identity.member(ordinal);
     format!(
-        "{SAVE_FIRST}. To continue without its copy: `kubectl delete pod {member} -n {namespace}`"
+        "{SAVE_FIRST}. To continue without it, and lose any writes that only it has: `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
@@ -113,7 +114,7 @@ fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -
     if let Some((names, removal)) = others::removal_of_voters(identity, observed) {
         let command = removal.command(identity);
         advice.message = format!(
-            "confirm that {names} will never start again: {command}. Then, {}",
+            "first confirm that {names} are gone for good: {command}. Then: {}",
             advice.message
         );
         advice.approvals.insert(0, removal);
@@ -123,15 +124,31 @@ fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -
 
 /// The advice while an external member answers. A recovery beside it could end in a split brain.
 fn from_external(observed: &Observed, loss: &Loss) -> Option<String> {
-    loss.external.first()?;
+    let is_our_voter = |report: &&MemberReport| {
+        !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
+    };
     let answers = observed.others.answers.iter();
     let voters =
-        answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(|it| !it.learner)?)));
-    let (url, _) = voters.max_by_key(|(_, report)| report.applied_index)?;
+        answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
+    let (url, newest) = voters.max_by_key(|(_, report)| report.raft_index)?;
+    let stop = "stop the external members permanently; this condition then shows the next command";
+    if let Some(Survivor { member, .. }) =
+        loss.survivors.first().filter(|it| it.index >= newest.raft_index)
+    {
+        return Some(format!(
+            "if the other voters cannot be brought back, recover from {member}, which has the newest data: {stop}"
+        ));
+    }
+    // The external member chooses this URL, and the user pastes the command into a shell.
+    let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_".contains(it));
+    let url = if is_plain { url } else { "URL" };
+    let stored = Restorable::of(in_store(observed)).in_store();
+    let stored =
+        stored.map(|it| format!(" (the backup store has revision {it})")).unwrap_or_default();
     Some(format!(
-        "the operator cannot recover a cluster from external members. If the other voters cannot be brought back, run \
-         `etcdctl snapshot save --endpoints={url} etcd.db`, and create an EtcdCluster of another name from that file \
-         (spec.bootstrap.restore.file). Or stop the external members for good, to continue with the volumes or backups here"
+        "an external member has the newest data, and the operator cannot restart it. If the other voters cannot be brought back, \
+         run `etcdctl snapshot save --endpoints={url} etcd.db`, and create an EtcdCluster of another name from that file \
+         (spec.bootstrap.restore.file). To use this cluster's volumes or backups instead{stored}, {stop}"
     ))
 }
 

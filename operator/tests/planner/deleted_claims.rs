@@ -158,8 +158,13 @@ fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
     let (desired, mut observed) =
         read("want 3 on 3.5.21 bootstrapped\n demo-0 leader recovery-1 old\n recovered 1");
     observed.claims.get_mut(&0).expect("a PVC").terminating = true;
+    let refreshes = plan(&desired, &observed, NOW);
+    assert!(matches!(
+        (refreshes.action, &refreshes.tasks[..]),
+        (None, [Task::RefreshConfig { .. }])
+    ));
+    observed.pods.get_mut(&0).expect("a pod").refreshed = true;
     assert_eq!(action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
-    assert!(matches!(plan(&desired, &observed, NOW).tasks[..], [Task::RefreshConfig { .. }]));
 }
 
 #[test]

@@ -115,3 +115,34 @@ fn a_restore_stops_no_serving_pod_whose_pvc_is_terminating() {
     assert_ne!(plan.replicas, Some(0));
     assert!(matches!(plan.waiting, Some(Waiting::RestorePending { .. })), "{plan:?}");
 }
+
+#[test]
+fn scaling_to_zero_and_back_does_not_replace_the_new_request() {
+    let (desired, mut observed) = started_without_data();
+    observed.pods.clear();
+    observed.claims.clear();
+    observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;
+    let waits = plan(&desired, &observed, NOW);
+    assert_eq!((waits.replicas, waits.restoring), (Some(1), None));
+}
+
+#[test]
+fn no_second_restore_is_advised_while_the_member_runs_on_its_deleted_pvc() {
+    let (desired, mut observed) = started_without_data();
+    observed.pods.get_mut(&0).expect("a pod").running = true;
+    observed.claims.get_mut(&0).expect("a PVC").terminating = true;
+    let waits = plan(&desired, &observed, NOW);
+    assert_eq!((waits.replicas, waits.approvals), (None, vec![]));
+    assert!(waits.waiting.expect("a reason").to_string().contains("snapshot save"));
+}
+
+#[test]
+fn an_api_error_does_not_start_the_old_cluster_while_the_restored_data_is_lost() {
+    let (desired, mut observed) = started_without_data();
+    observed.claims.clear();
+    observed.restore.as_mut().expect("a restore").source = Err("timeout".to_owned());
+    let (value, is_source_unknown) = ("c/b".to_owned(), true);
+    observed.restore_request =
+        Some(RestoreRequest { value, is_source_unknown, ..RestoreRequest::default() });
+    assert_eq!(plan(&desired, &observed, NOW).config, None);
+}

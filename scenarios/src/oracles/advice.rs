@@ -39,9 +39,9 @@ pub(crate) fn names_database(resource: &Resource, pod: &str, member: u64) -> boo
     resource.conditions.iter().any(|it| it.message.contains(&source))
 }
 
-/// Whether a condition recommends taking a snapshot of an external member.
-pub(crate) fn names_external_snapshot(resource: &Resource) -> bool {
-    resource.conditions.iter().any(|it| it.message.contains("`etcdctl snapshot save --endpoints="))
+/// Whether a condition has this text, which names a step that the simulated user cannot take.
+pub(crate) fn names_step(resource: &Resource, step: &str) -> bool {
+    resource.conditions.iter().any(|it| it.message.contains(step))
 }
 
 fn annotation(command: &str) -> Option<Advice> {

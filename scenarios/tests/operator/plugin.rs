@@ -176,7 +176,8 @@ fn a_report_has_the_objects_and_no_secret() {
 fn a_restore_to_a_time_before_the_first_backup_fails_and_is_withdrawn() {
     simulate(82, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let options = json!({"store": store(), "continuous": {"interval": "1s"}});
+        let options =
+            json!({"store": store(), "schedule": "0 3 * * *", "continuous": {"interval": "1s"}});
         begin(&stage, 1, json!({"backup": options})).await;
         let is_logging = async || stage.status().await["backup"]["continuous"].is_object();
         stage.until("continuous backup runs", is_logging).await;

@@ -104,14 +104,15 @@ impl Run<'_> {
             if !keeps_members && look.members_agree(resource.wanted).is_err() {
                 return Ok(run.dead_end(look, resource).unwrap_or_else(|| stuck(resource)));
             }
-            let has_lasting_copy =
-                run.has_backup() || look.pods.iter().any(|pod| !pod.volume_going);
+            let needs_copy_by_hand = !run.has_backup()
+                && look.pods.iter().all(|pod| pod.volume_going)
+                && advice::names_step(resource, "`etcdctl snapshot save`");
             let is_served =
                 run.oracles.last_write() > Some(began) && run.user.serves_new_client().await;
             Ok(match (is_served, resource.condition("Available")) {
                 (true, Some(true)) => Progress::Done,
                 (true, _) => stuck(resource),
-                (false, _) if !has_lasting_copy => {
+                (false, _) if needs_copy_by_hand => {
                     Progress::DeadEnd("all its PVCs are deleted, and it has no backup".to_owned())
                 }
                 (false, _) => {
@@ -142,10 +143,12 @@ impl Run<'_> {
             )));
         }
         let has_external_copy = look.others.iter().any(|pod| pod.member.is_some());
-        if reason == "QuorumLost" && has_external_copy && advice::names_external_snapshot(resource)
+        if reason == "QuorumLost"
+            && has_external_copy
+            && advice::names_step(resource, "stop the external members")
         {
             return Some(Progress::DeadEnd(
-                "the conditions name the copy of an external member, which the simulated user does not restore".to_owned(),
+                "the conditions name manual steps for external members".to_owned(),
             ));
         }
         if !oracles.is_damaged || self.has_backup() || !WITHOUT_QUORUM.contains(&reason) {
