@@ -178,14 +178,15 @@ fn a_restore_to_a_time_before_the_first_backup_fails_and_is_withdrawn() {
         let stage = Stage::set(&simulation).await;
         let options =
             json!({"store": store(), "schedule": "0 3 * * *", "continuous": {"interval": "1s"}});
-        begin(&stage, 1, json!({"backup": options})).await;
+        begin(&stage, 1, json!({})).await;
+        stage.edit(json!({"backup": options})).await;
         let is_logging = async || stage.status().await["backup"]["continuous"].is_object();
         stage.until("continuous backup runs", is_logging).await;
         let (session, ids) = (session(&stage), stage.ids().await);
         let result = restore::restore(&session, "demo", "@2001-01-01T00:00:00Z", |_| true).await;
         let error = result.expect_err("an unreachable time").to_string();
         assert!(error.contains("withdrawn") && error.contains("cannot restore"), "{error}");
-        stage.until_settled(1).await;
+        stage.until("ready", async || stage.condition("Ready").await.0 == "True").await;
         assert_eq!(stage.ids().await, ids);
     })
     .expect("a simulation");
