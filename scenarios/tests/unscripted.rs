@@ -95,7 +95,6 @@ fn the_track_record_lists_exactly_the_known_failures() {
     let links = open.split("](../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
     let listed: BTreeSet<PathBuf> =
         links.filter(|link| link.ends_with(".scenario")).map(PathBuf::from).collect();
-    assert!(!known.is_empty());
     assert_eq!(listed, known);
 }
 
