@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "26"
+    etcd.etcd.io/crd-revision: "27"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1818,9 +1818,9 @@ spec:
                     nullable: true
                     type: string
                   notAfter:
-                    description: >-
-                      When the members' certificate ends. Those that the operator makes are renewed
-                      four months before.
+                    description: |-
+                      When the server certificate expires, or a client or peer certificate whose renewal is overdue. The operator renews its
+                      own certificates four months before they expire.
                     format: date-time
                     nullable: true
                     type: string
