@@ -61,12 +61,6 @@ pub fn status(
         _ if seeded.is_some() => Phase::Creating,
         _ => phase(desired, observed, &gate, settled),
     };
-    let selector: Vec<String> = desired
-        .identity
-        .labels()
-        .into_iter()
-        .map(|(key, value)| format!("{key}={value}"))
-        .collect();
     let cluster_id = successor(desired, observed)
         .or_else(|| others::joined(observed, plan).map(|it| it.id))
         .or_else(|| seeded.map(|(cluster, _)| cluster.id(&desired.identity)))
@@ -91,7 +85,7 @@ pub fn status(
         leader_id: observed.leader().map(|id| format!("{id:x}")),
         endpoints: connections::endpoints(desired, observed),
         tls: connections::tls(desired, observed),
-        selector: Some(selector.join(",")),
+        selector: Some(selector(&desired.identity)),
         members: match (others::joined(observed, plan), seeded) {
             (Some(host), _) => others::members(desired, host),
             (None, Some((cluster, volumes))) => {
@@ -109,6 +103,12 @@ pub fn status(
         conditions: conditions::conditions(desired, observed, plan, outcome, &gate, phase, now),
         ..recovery_fields(desired, observed, now)
     }
+}
+
+/// The label selector of the members' pods, for the scale subresource.
+fn selector(identity: &Identity) -> String {
+    let labels = identity.labels().into_iter().map(|(key, value)| format!("{key}={value}"));
+    labels.collect::<Vec<_>>().join(",")
 }
 
 /// The fields about quorum loss and recoveries.

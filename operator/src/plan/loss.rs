@@ -22,8 +22,8 @@ pub struct Loss {
     pub silent: Vec<(String, String)>,
     /// They run and have their data, the most advanced first.
     pub survivors: Vec<Survivor>,
-    /// External members that answer. They have their data, but the operator cannot restart them.
-    pub external: Vec<String>,
+    /// The number of external voters that answer. They have their data, but the operator cannot restart them.
+    pub external: usize,
     /// Those of all that see a leader: when most do, quorum is not lost, only slow to answer.
     pub led: usize,
 }
@@ -97,7 +97,7 @@ impl Loss {
         let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), hex(&member.id))
         else {
             return match hex(&member.id).and_then(|id| observed.report_of(id)) {
-                Some(_) => self.external.push(name),
+                Some(_) => self.external += 1,
                 None => self.silent.push((name, "external".to_owned())),
             };
         };
@@ -135,8 +135,9 @@ impl fmt::Display for Loss {
             let term = term.map_or("no clients".to_owned(), |term| format!("raft term {term}"));
             parts.push(format!("{member} has its data ({term}, index {index})"));
         }
-        parts
-            .extend(self.external.iter().map(|member| format!("{member} has its data (external)")));
+        if self.external > 0 {
+            parts.push(format!("external voters that answer: {}", self.external));
+        }
         f.write_str(&parts.join("; "))
     }
 }

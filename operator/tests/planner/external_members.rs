@@ -115,7 +115,8 @@ fn a_snapshot_of_an_external_member_is_advised_when_only_those_have_data() {
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
     let message = plan(&desired, &observed, NOW).waiting.expect("advice").to_string();
     assert!(
-        message.contains("etcd0 has its data") && message.contains("snapshot save --endpoints="),
+        message.contains("external voters that answer: 1")
+            && message.contains("snapshot save --endpoints="),
         "{message}"
     );
 }
