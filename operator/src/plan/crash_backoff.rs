@@ -39,7 +39,11 @@ pub(super) fn release(desired: &Desired, observed: &Observed, now: Timestamp) ->
 /// when the pod changes.
 pub(super) fn wake(observed: &Observed, now: Timestamp) -> Option<Action> {
     let mut pods = observed.pods.iter();
-    let (ordinal, pod) = pods.find(|(ordinal, pod)| needs_resync(observed, **ordinal, pod, now))?;
+    // A seed pod has bound such a PVC before any member existed.
+    let is_seeded =
+        |ordinal| observed.claims.get(ordinal).is_some_and(|it| it.first_seed.is_some());
+    let (ordinal, pod) =
+        pods.find(|(it, pod)| !is_seeded(*it) && needs_resync(observed, **it, pod, now))?;
     Some(Action::WakeKubelet { ordinal: *ordinal, uid: pod.uid.clone() })
 }
 

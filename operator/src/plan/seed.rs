@@ -28,6 +28,9 @@ const WAIT_FOR_OTHERS: SignedDuration = SignedDuration::from_secs(10);
 const RETRY_AFTER: SignedDuration = SignedDuration::from_secs(10);
 const RETRY_AT_MOST_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
+/// Seeds get this much longer than other pods before a resync. A needless one delays the kubelet's deletion of the pod by a second.
+const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
+
 /// A pod that is still terminating this long after its grace period is on a node that does not answer.
 const GONE_WITHIN: SignedDuration = SignedDuration::from_secs(30);
 
@@ -170,7 +173,8 @@ impl FirstMembers<'_> {
 
     fn resync(&self) -> Option<Seeding> {
         let mut seeds = self.observed.seeds.iter();
-        let stuck = seeds.find(|(it, seed)| needs_resync(self.observed, **it, &seed.pod, self.now));
+        let now = self.now - RESYNC_DELAY;
+        let stuck = seeds.find(|(it, seed)| needs_resync(self.observed, **it, &seed.pod, now));
         stuck.map(|(ordinal, _)| Seeding::Resync { ordinal: *ordinal })
     }
 

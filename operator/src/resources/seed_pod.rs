@@ -160,9 +160,10 @@ fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
         port.remove("name");
     }
     etcd["args"] = json!(arguments);
-    // etcd opens the metrics port after it has created the write-ahead log and started Raft.
+    // Only for a seed whose metrics the operator cannot read. An earlier change of readiness would delay the pod's deletion.
     etcd["readinessProbe"] = json!({
         "httpGet": {"path": "/metrics", "port": METRICS_PORT, "scheme": "HTTP"},
+        "initialDelaySeconds": 3,
         "periodSeconds": 1,
         "timeoutSeconds": 2,
     });

@@ -339,3 +339,12 @@ fn a_resize_in_progress_is_not_requested_again() {
         serde_json::from_str("\"512Mi\"").expect("a quantity");
     assert_eq!(print(&plan(&desired, &observed, NOW)), "3 pods, 3 configs, nothing to do");
 }
+
+#[test]
+fn the_kubelet_is_not_woken_for_a_pvc_that_a_seed_has_bound() {
+    let mut cluster = two_and("demo-2 voter dead old");
+    let pod = cluster.1.pods.get_mut(&2).expect("a pod");
+    (pod.ip, pod.node) = (None, Some("node-1".to_owned()));
+    cluster.1.claims.get_mut(&2).expect("a PVC").first_seed = Some("3-new".to_owned());
+    assert!(!matches!(action(&cluster), Some(Action::WakeKubelet { .. })));
+}
