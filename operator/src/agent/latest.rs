@@ -10,6 +10,7 @@ use super::{
     FollowJob,
     fetch::FetchFailed,
     find::{Found, history_of, log_of, with_rest},
+    log::History,
     stored::{OfCluster, Stored, Unknown, by_uid, read, read_sound},
 };
 use crate::restorable::{Copies, Gap, Restorable};
@@ -62,7 +63,8 @@ pub(super) async fn restorable_revision(
 ) -> Option<i64> {
     let (_, files) = by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
     let backups = read_backups(store, &files).await.ok()?;
-    history_of(backups.first()?).filter(|it| it.recoveries == job.recoveries)?;
+    backups.first()?;
+    history_of(of_newest_history(&backups)).filter(|it| it.recoveries == job.recoveries)?;
     choose(backups, &files).map_or_else(|it| it.gap.restorable, |it| Some(it.reached().revision))
 }
 
@@ -81,7 +83,7 @@ async fn read_backups(
 
 /// `backups` is not empty, and starts with the newest one.
 fn choose(mut backups: Vec<Stored>, files: &OfCluster) -> Result<Found, Incomplete> {
-    let newest = backups[0].clone();
+    let newest = of_newest_history(&backups).clone();
     if let Some(known) = orphaned_log(&backups, files) {
         return Err(Incomplete { gap: Gap { restorable: None, known }, backup: None });
     }
@@ -116,6 +118,14 @@ fn choose(mut backups: Vec<Stored>, files: &OfCluster) -> Result<Found, Incomple
     }
 }
 
+/// A backup has the time at which it was requested, so one that waited through a quorum recovery looks older than it is.
+fn of_newest_history(backups: &[Stored]) -> &Stored {
+    let Some(History { cluster, .. }) = history_of(&backups[0]) else { return &backups[0] };
+    let recoveries =
+        |it: &&Stored| history_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries);
+    backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
+}
+
 /// The last revision of a log that is newer than every backup, and whose history has no manifest in the store.
 fn orphaned_log(backups: &[Stored], files: &OfCluster) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
@@ -134,10 +144,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::agent::{
-        log::{History, Span},
-        termination::Reached,
-    };
+    use crate::agent::{log::Span, termination::Reached};
 
     fn at(hour: i64) -> Timestamp {
         format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")
@@ -264,5 +271,12 @@ mod tests {
         let cluster = "shop/demo/u".parse().expect("a name");
         let reached = find::find(&store, &wanted, &cluster).await.expect("found").reached();
         assert_eq!((reached.revision, reached.skipped), (22, vec!["b3".to_owned()]));
+    }
+
+    #[tokio::test]
+    async fn a_backup_that_was_requested_first_and_taken_last_is_the_latest() {
+        let revision = async |objects| latest(objects).await.map(|it| it.revision);
+        assert_eq!(revision(&[Backup(2, 54), Backup(1, 68)]).await, Ok(68));
+        assert_eq!(revision(&[Backup(2, 54), Recovery, Backup(1, 40)]).await, Ok(40));
     }
 }

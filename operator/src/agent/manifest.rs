@@ -48,7 +48,7 @@ pub struct Manifest {
     /// Whether authentication was on; None where nobody has looked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,
-    /// The history of the cluster that its log goes on from here with; None where nobody has said which.
+    /// The cluster ID and the number of quorum recoveries. Earlier releases recorded it only with continuous backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
     /// Path of the snapshot in the store.

@@ -205,13 +205,14 @@ impl Latest {
         // One that came back without its status may have been in the store for long.
         let completed = status.completed.as_ref().map(|it| it.0);
         let as_of = completed.map_or(created, |it| it.min(created));
-        let is_later = self.time.is_none_or(|time| as_of > time);
+        // Backups are taken one at a time, but not in the order of their requests. The last to complete has the newest data.
+        let is_later = (completed, Some(as_of)) > (self.completed, self.time);
         self.completed = self.completed.max(completed);
         if completed.is_some() {
+            self.time = self.time.max(Some(as_of));
             if is_later {
                 self.cluster = status.cluster.clone();
                 self.name = backup.metadata.name.clone();
-                self.time = Some(as_of);
                 self.revision = status.revision;
                 self.has_own_store = backup.spec.store.is_some();
             }
@@ -388,6 +389,25 @@ mod tests {
             (true, silent(300), at(300)),
         ] {
             assert_eq!(known.track_stall(&identity, is_wanted, pod.as_ref()), expected);
+        }
+    }
+
+    #[test]
+    fn the_backup_that_completed_last_is_the_latest_whenever_it_was_requested() {
+        let backup = |name: &str, requested: u8, completed: u8, revision: i64| {
+            let at = |minute| format!("2026-12-20T06:{minute:02}:00Z");
+            let backup = serde_json::json!({
+                "metadata": {"name": name, "creationTimestamp": at(requested)},
+                "spec": {"clusterRef": {"name": "demo"}},
+                "status": {"phase": "Completed", "completed": at(completed), "revision": revision},
+            });
+            serde_json::from_value::<EtcdBackup>(backup).expect("a backup")
+        };
+        let (waited, overtook) = (backup("waited", 1, 9, 68), backup("overtook", 2, 8, 54));
+        for order in [[&waited, &overtook], [&overtook, &waited]] {
+            let mut latest = Latest::default();
+            order.into_iter().for_each(|it| latest.see(it));
+            assert_eq!((latest.name.as_deref(), latest.revision), (Some("waited"), Some(68)));
         }
     }
 }
