@@ -109,7 +109,12 @@ impl Executor<'_> {
                 self.grow_volume(*ordinal, claim, size).await?
             }
             Action::UpdateImage { ordinal, uid } => {
-                self.update_image(*ordinal, pod(ordinal, uid)).await?
+                self.update_image(
+                    *ordinal,
+                    pod(ordinal, uid),
+                    observed.template_image(self.desired),
+                )
+                .await?
             }
             Action::WakeKubelet { ordinal, uid } => {
                 self.resync_pod(*ordinal, pod(ordinal, uid)).await?

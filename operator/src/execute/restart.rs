@@ -116,9 +116,10 @@ impl Executor<'_> {
         &self,
         ordinal: u32,
         seen: Seen<'_>,
+        image: &str,
     ) -> Result<Result<(), NotNow>, WriteFailed> {
         let name = self.desired.identity.member(ordinal);
-        let change = pod::use_image(seen.uid, seen.revision, &self.desired.image);
+        let change = pod::use_image(seen.uid, seen.revision, image);
         self.patch::<Pod>(name, change, "the pod").await
     }
 

@@ -43,7 +43,7 @@ use k8s_openapi::{
 
 use crate::{
     api::{DrillStatus, EtcdClusterStatus, MemberStatus, TlsMode},
-    desired::Listeners,
+    desired::{Desired, Listeners},
     etcd::{Database, Member, MemberReport},
     identity::Identity,
     last_words::LastWords,
@@ -394,6 +394,11 @@ impl Observed {
     #[must_use]
     pub fn answer_of(&self, ordinal: u32) -> Option<&MemberReport> {
         self.reports.get(&ordinal)?.as_ref().ok()
+    }
+
+    /// The etcd image that a new pod gets. It differs from the spec's while an upgrade waits for its window or its backup.
+    pub(crate) fn template_image<'a>(&'a self, desired: &'a Desired) -> &'a String {
+        self.stateful_set.as_ref().and_then(|set| set.image.as_ref()).unwrap_or(&desired.image)
     }
 
     /// The revision in the metrics of this member. They are read only while no majority answers.

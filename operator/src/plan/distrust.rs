@@ -6,9 +6,7 @@
 //! do not find those who have the old authorities, so there is no leader from the moment when half of them have come
 //! back until a majority has: seconds.
 
-use super::{
-    Action, Restart, Waiting, evacuate::takes_data_along, quorum, recovery_advice, rollout,
-};
+use super::{Action, Restart, evacuate::takes_data_along, quorum, rollout};
 use crate::{
     observe::{Observed, PodView},
     validate::Desired,
@@ -19,7 +17,7 @@ pub(super) fn locks_clients_out(observed: &Observed) -> bool {
     observed.pods.values().any(|pod| is_locked(observed, pod))
 }
 
-fn is_locked(observed: &Observed, pod: &PodView) -> bool {
+pub(super) fn is_locked(observed: &Observed, pod: &PodView) -> bool {
     let mut useless = observed.certificates.iter().flat_map(|it| &it.useless);
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
@@ -31,16 +29,6 @@ fn on_deleted_claims(desired: &Desired, observed: &Observed) -> Vec<u32> {
         .map(|(ordinal, _)| *ordinal)
         .filter(|it| takes_data_along(desired, observed, *it))
         .collect()
-}
-
-/// The advice for such a member. No new member can join it first, so only the user can give up its copy of the data.
-pub(super) fn irreparable(desired: &Desired, observed: &Observed) -> Option<Waiting> {
-    let ordinal = *on_deleted_claims(desired, observed).last()?;
-    let advice = recovery_advice::save_and_delete(desired, observed, ordinal);
-    let why = format!(
-        "it trusts only a CA whose private key was lost, so no replacement can connect to it; {advice}"
-    );
-    Some(Waiting::VoterUnhealthy { member: desired.identity.member(ordinal), why })
 }
 
 /// Restarts one of them.

@@ -6,7 +6,10 @@
 //! is made before one goes: a learner joins, votes, and only then the member is removed, one at a time
 //! and never below the wanted size.
 
-use super::{Action, Cluster, Damage, Removal, Restart, Step, Waiting, distrust, moves};
+use super::{
+    Action, Cluster, Damage, Removal, Restart, Step, Waiting, distrust, fence, moves,
+    recovery_advice,
+};
 use crate::{
     api::MemberStatus,
     etcd::Member,
@@ -128,7 +131,7 @@ pub(super) fn spare(
     let pod = observed.pods.get(ordinal);
     let idle = pod.filter(|pod| !pod.running && !pod.terminating);
     let image = idle.and_then(|pod| pod.image.as_ref());
-    if why.can_wait() && image.is_some_and(|image| *image != desired.image) {
+    if why.can_wait() && image.is_some_and(|image| image != observed.template_image(desired)) {
         return Ok(Action::UpdateImage { ordinal: *ordinal, uid: uid.clone() });
     }
     let member = desired.identity.member(*ordinal);
@@ -150,7 +153,29 @@ pub(super) fn takes_data_along(desired: &Desired, observed: &Observed, ordinal: 
 /// The reason to report while a member runs on a deleted PVC.
 pub(crate) fn going_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let replaceable = || Some(Waiting::VolumeGoing { member: going(desired, observed)? });
-    distrust::irreparable(desired, observed).or_else(replaceable)
+    irreparable(desired, observed).or_else(replaceable)
+}
+
+/// A container that has exited this often will not start without a new pod.
+const HOPELESS_RESTARTS: u32 = 3;
+
+/// The advice for a member on a deleted PVC that needs a restart before a replacement can join. Only the user may give up its
+/// copy of the data.
+pub(super) fn irreparable(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+    observed.membership.members()?;
+    let pods = observed.pods.iter().rev().filter(|(_, pod)| !pod.terminating);
+    pods.filter(|(ordinal, _)| takes_data_along(desired, observed, **ordinal)).find_map(|(ordinal, pod)| {
+        let keeps_exiting = !pod.running && pod.restarts >= HOPELESS_RESTARTS && !fence::is_told(desired, observed, *ordinal);
+        let why = if distrust::is_locked(observed, pod) {
+            "it trusts only a CA whose private key was lost, so no replacement can connect to it"
+        } else if keeps_exiting {
+            "its container keeps exiting"
+        } else {
+            return None;
+        };
+        let advice = recovery_advice::save_and_delete(desired, observed, *ordinal);
+        Some(Waiting::VoterUnhealthy { member: desired.identity.member(*ordinal), why: format!("{why}; {advice}") })
+    })
 }
 
 /// Members that have their data on a volume that goes with their pods, by name.

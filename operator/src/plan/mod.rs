@@ -338,7 +338,7 @@ fn known(
         }
         Step::Settled => {}
     }
-    plan.waiting = distrust::irreparable(desired, observed).or(plan.waiting);
+    plan.waiting = evacuate::irreparable(desired, observed).or(plan.waiting);
     plan.with(rules::grow_volumes(desired, observed))
 }
 

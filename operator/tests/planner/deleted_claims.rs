@@ -181,3 +181,11 @@ fn a_learner_that_cannot_join_does_not_hold_up_the_repair_of_a_lost_ca() {
     let restart = action(&desired, &observed);
     assert!(matches!(restart, Some(Action::RestartPod { ordinal: 2, .. })), "{restart:?}");
 }
+
+#[test]
+fn the_user_can_give_up_a_member_that_keeps_exiting_on_a_deleted_pvc() {
+    let (desired, mut observed) = read(&THREE.replace("voter old", "voter down old crashes 3"));
+    observed.claims.get_mut(&2).expect("a PVC").terminating = true;
+    assert_eq!(action(&desired, &observed), None);
+    assert!(message(&desired, &observed).contains("`kubectl delete pod demo-2 -n default`"));
+}

@@ -166,3 +166,15 @@ fn an_edit_reaches_two_members_that_never_get_ready() {
     let broken = HEALTHY.replace(" voter", " voter unready old");
     assert!(!keeps_template(&with_pending_edit(&broken)));
 }
+
+#[test]
+fn a_pod_on_a_deleted_pvc_does_not_get_the_image_of_an_upgrade_that_waits() {
+    let sketch = HEALTHY.replace("demo-2 voter", "demo-2 voter down crashes 1");
+    let (mut desired, mut observed) = with_pending_edit(&sketch);
+    let applied = std::mem::replace(&mut desired.image, "etcd:v3.6.17".to_owned());
+    observed.stateful_set.as_mut().expect("a StatefulSet").image = Some(applied.clone());
+    observed.claims.get_mut(&2).expect("a PVC").terminating = true;
+    let pod = observed.pods.get_mut(&2).expect("a pod");
+    (pod.image, pod.template) = (Some(applied), Some("earlier".to_owned()));
+    assert_eq!(plan(&desired, &observed, NOW).action, None);
+}
