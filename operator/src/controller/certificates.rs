@@ -23,7 +23,7 @@ use tracing::info;
 
 use super::{Context, ReconcileFailed};
 use crate::{
-    api::{EtcdCluster, EtcdUser, PeerConnections, SpecVersion},
+    api::{EtcdCluster, EtcdUser, PeerConnections, SpecVersion, TlsMode},
     causes::chain,
     desired::{Desired, Tls},
     identity::Identity,
@@ -35,6 +35,17 @@ use crate::{
 };
 use issued::Issued;
 use missing::is_any_missing;
+
+/// Settings for replacing a deleted Secret after the spec has switched TLS off. Members need certificates until the last
+/// of them has stopped using TLS.
+static WHILE_SWITCHING_OFF: Tls = Tls {
+    mode: TlsMode::Preferred,
+    client_certificates: false,
+    dns_names: Vec::new(),
+    secret: None,
+    issuer: None,
+    kept: None,
+};
 
 /// Looks after the certificates of a cluster that has TLS, or is to have it.
 ///
@@ -211,11 +222,12 @@ impl Look<'_> {
         let identity = &self.desired.identity;
         let kept = self.ours::<Secret>(&identity.tls_secret()).await?;
         let before = kept.as_ref().and_then(render::read_in_use);
-        let Some(tls) = &self.desired.tls else {
-            let before = before.ok_or_else(|| {
-                Trouble::Refused(format!("Secret {} is gone", identity.tls_secret()))
-            })?;
-            return Ok((self.certificates(&before, None, BTreeSet::new())?, true));
+        let tls = match (&self.desired.tls, &before) {
+            (Some(tls), _) => tls,
+            (None, Some(before)) => {
+                return self.while_switching_off(before).await;
+            }
+            (None, None) => &WHILE_SWITCHING_OFF,
         };
         let signers = self.signers().await?;
         let brought = self.brought(tls, before.as_ref(), &signers).await?;
@@ -268,6 +280,13 @@ impl Look<'_> {
         let settled = settled && offered.without.is_empty();
         certificates.users_without = offered.without;
         Ok((certificates, settled))
+    }
+
+    /// The certificates stay as they are. Members that started before the Secret was replaced still need a restart.
+    async fn while_switching_off(&self, in_use: &InUse) -> Result<(Certificates, bool), Trouble> {
+        let useless = self.useless(in_use).await?;
+        let is_settled = useless.is_empty();
+        Ok((self.certificates(in_use, None, useless)?, is_settled))
     }
 
     fn certificates(
