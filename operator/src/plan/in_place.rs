@@ -59,7 +59,11 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     }
     let source = approved(desired, observed)?;
     if runs {
-        return Some(stop(desired, observed));
+        let keep = recover::keep_deleted(desired, observed, None).filter(|_| source.unsaved);
+        return Some(match keep {
+            Some(_) => Plan { action: keep, ..restore::waiting(None, None, false) },
+            None => stop(desired, observed),
+        });
     }
     if let Some(trouble) = in_the_way(desired, observed) {
         let since = unavailable_since(&observed.status);

@@ -290,7 +290,21 @@ pub(super) fn set_aside(desired: &Desired, observed: &Observed, survivor: u32) -
     let others = observed.claims.iter().filter(|(it, _)| **it != survivor);
     // Nothing is on one that has never found a volume.
     let mut undecided = others.filter(|(_, it)| it.kept.is_none() && !it.terminating && it.bound);
-    let (ordinal, claim) = undecided.find(|(ordinal, claim)| holds_data(**ordinal, claim))?;
+    let found = undecided.find(|(ordinal, claim)| holds_data(**ordinal, claim));
+    let found = found.map(|(ordinal, claim)| keep(*ordinal, claim));
+    found.or_else(|| keep_deleted(desired, observed, Some(survivor)))
+}
+
+/// Retains the volume of a deleted PVC, which Kubernetes would delete as soon as the member's pod stops.
+pub(super) fn keep_deleted(
+    desired: &Desired,
+    observed: &Observed,
+    except: Option<u32>,
+) -> Option<Action> {
+    let (ordinal, claim) = observed.claims.iter().find(|(ordinal, claim)| {
+        let is_at_risk = claim.terminating && claim.bound && claim.kept.is_none();
+        is_at_risk && except != Some(**ordinal) && takes_data_along(desired, observed, **ordinal)
+    })?;
     Some(keep(*ordinal, claim))
 }
 

@@ -189,3 +189,21 @@ fn the_user_can_give_up_a_member_that_keeps_exiting_on_a_deleted_pvc() {
     assert_eq!(action(&desired, &observed), None);
     assert!(message(&desired, &observed).contains("`kubectl delete pod demo-2 -n default`"));
 }
+
+#[test]
+fn a_recovery_retains_the_volume_of_another_members_deleted_pvc() {
+    let (desired, mut observed) = read(
+        "want 5 on 3.5.21 bootstrapped
+         word c/1
+         demo-0 voter alone term 3 index 42
+         demo-1 voter alone term 3 index 42
+         demo-2 voter down\n claim 2 other
+         demo-3 voter down\n claim 3 other
+         demo-4 voter down\n claim 4 other
+         claim 1 gone
+         membership unknown",
+    );
+    observed.config = plan(&desired, &observed, NOW).config;
+    let planned = plan(&desired, &observed, NOW).action;
+    assert!(matches!(planned, Some(Action::KeepVolume { ordinal: 1, .. })), "{planned:?}");
+}

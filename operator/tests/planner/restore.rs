@@ -260,6 +260,21 @@ fn a_restore_whose_node_is_lost_says_so() {
 }
 
 #[test]
+fn a_restore_without_a_backup_retains_the_volume_of_a_deleted_pvc_before_it_stops_the_pods() {
+    let outage = "want 3 on 3.5.21 bootstrapped
+                  demo-0 voter down\n demo-1 voter down\n demo-2 voter down
+                  claim 0 gone\n membership unknown";
+    let (desired, mut observed) = makes_room(outage, First::Done);
+    let view = observed.restore.as_mut().expect("a view");
+    view.source.as_mut().expect("a source").unsaved = true;
+    let step = plan(&desired, &observed, NOW);
+    assert!(matches!(step.action, Some(Action::KeepVolume { ordinal: 0, .. })), "{step:?}");
+    assert_ne!(step.replicas, Some(0));
+    observed.claims.get_mut(&0).expect("a claim").kept = Some(Kept::Volume);
+    assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
+}
+
+#[test]
 fn what_is_in_no_backup_is_set_aside_before_another_cluster_begins() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0\n claim 1";
     let (desired, mut observed) = makes_room(stopped, First::Done);
