@@ -81,7 +81,7 @@ pub fn status(
         version: latest_version(observed)
             .or_else(|| others::version(others::joined(observed, plan)?)),
         volume_size: largest_volume(observed),
-        retention_policy: retention_in_force(observed),
+        retention_policy: retention_in_force(desired, observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),
         endpoints: connections::endpoints(desired, observed),
         tls: connections::tls(desired, observed),
@@ -331,12 +331,15 @@ fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Opti
     known.or_else(|| last_index(observed)).filter(|_| silent)
 }
 
-/// As the claims say it: whoever deletes the cluster now gets this.
-fn retention_in_force(observed: &Observed) -> Option<RetentionPolicy> {
+/// The policy that applies if the user deletes the cluster now, read from the owner references of the PVCs.
+///
+/// A joined cluster has an ID before it has a PVC. It reports the spec's policy, because an ID without a policy marks a
+/// status that an older CRD has pruned.
+fn retention_in_force(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
     let claims = observed.claims.values();
     let owned: Vec<bool> = claims.filter(|it| !it.terminating).map(|it| it.owned).collect();
     match owned.as_slice() {
-        [] => observed.status.retention_policy,
+        [] => observed.status.retention_policy.or(Some(desired.retention)),
         owned if owned.contains(&true) => Some(RetentionPolicy::Delete),
         _ => Some(RetentionPolicy::Retain),
     }

@@ -112,9 +112,10 @@ fn before_restart(ordinal: u32, why: Restart, observed: &Observed) -> Vec<Option
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     vec![
         (why == Restart::VolumeGone).then_some(Question::LacksClaim(ordinal)),
-        is_outdated.then_some(Question::KeepsVolume(ordinal)),
         runs.and_then(|pod| pod.node.clone()).map(Question::IsOpen),
         serves.then_some(Question::MayBeMade(ordinal)),
+        // The last request to the API server before the restart: a PVC that is deleted after it loses its data.
+        is_outdated.then_some(Question::KeepsVolume(ordinal)),
         serves.then_some(Question::OthersAnswer(ordinal)),
     ]
 }

@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Action, Cluster, Restart, Step, Waiting, approval, cluster::CLOSE_ENOUGH, database_format,
-    effective, maintenance, moves, others, waiting::rollout_of,
+    effective, evacuate, maintenance, moves, others, waiting::rollout_of,
 };
 use crate::{
     api::{AVAILABLE, EtcdClusterStatus, RESUMING, STOPPED},
@@ -45,6 +45,7 @@ pub(super) fn restart_broken(cluster: &Cluster<'_>, now: Timestamp) -> Step {
         let pod = observed.pods.get(*ordinal);
         pod.is_some_and(|pod| {
             is_outdated(desired, pod)
+                && !is_on_deleted_empty_claim(desired, observed, **ordinal)
                 && useless(**ordinal, member, pod)
                 && restart_helps(desired, observed, pod, now)
         })
@@ -53,6 +54,13 @@ pub(super) fn restart_broken(cluster: &Cluster<'_>, now: Timestamp) -> Step {
         Some((ordinal, _)) => repair(desired, observed, *ordinal, now),
         None => Step::Settled,
     }
+}
+
+/// Whether the member's PVC was deleted and does not hold its data. The executor refuses to restart such a pod, so planning
+/// the restart would starve the rule that replaces the member.
+fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+    observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
+        && !evacuate::takes_data_along(desired, observed, ordinal)
 }
 
 /// While the live template stays, a new pod only helps a member that did not start from that template and its configuration.
@@ -98,6 +106,7 @@ pub(super) fn restart_broken_blindly(
     }
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
         is_outdated(desired, pod)
+            && !is_on_deleted_empty_claim(desired, observed, **ordinal)
             && !runs_unseen(observed, **ordinal, pod)
             && (!pod.running || broken(observed, **ordinal, now))
             && restart_helps(desired, observed, pod, now)

@@ -6,7 +6,7 @@ use operator::{
     etcd::Database,
     execute::Outcome,
     observe::{First, Host, HostCluster, Membership, Observed, RestoreView},
-    plan::{Action, Gate, Task, Waiting, audit::audit, plan},
+    plan::{Action, Gate, Restart, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
     tls::CertificatesState,
@@ -305,6 +305,28 @@ fn no_pod_is_restarted_while_its_stateful_set_is_being_deleted() {
 fn an_outdated_member_that_is_not_ready_is_restarted_unless_it_sees_a_leader() {
     assert_eq!(restarts(&two_and("demo-2 voter outdated withdrawn 5s alone")), Some(2));
     assert_eq!(restarts(&two_and("demo-2 voter outdated withdrawn 5s")), None);
+}
+
+#[test]
+fn a_broken_member_on_a_deleted_pvc_without_its_data_is_not_restarted_for_its_template() {
+    let is_restarted = |cluster: &str| {
+        let planned = action(&read(cluster));
+        matches!(planned, Some(Action::RestartPod { why: Restart::Outdated, .. }))
+    };
+    for rest in ["", "membership unknown"] {
+        let broken = format!("{TWO}\n demo-2 voter dead outdated\n {rest}");
+        assert!(is_restarted(&broken), "{rest}");
+        assert!(!is_restarted(&format!("{broken}\n claim 2 gone other")), "{rest}");
+    }
+}
+
+#[test]
+fn a_cluster_without_pvcs_reports_the_retention_policy_of_its_spec() {
+    let (desired, mut observed) = two_and("");
+    observed.claims.clear();
+    let plan = plan(&desired, &observed, NOW);
+    let status = report::status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    assert_eq!(status.retention_policy, Some(desired.retention));
 }
 
 #[test]
