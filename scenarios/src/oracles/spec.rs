@@ -80,8 +80,11 @@ impl SpecOracle {
         cluster: &Value,
         has_fault: bool,
     ) -> Option<String> {
-        let invalid =
-            rejection(cluster).filter(|(reason, _)| INVALID.contains(reason) && !has_fault);
+        // Until the Secret of `secretRef` exists, the operator rightly refuses to start the cluster.
+        let awaits_secret =
+            cluster["spec"]["tls"]["secretRef"].is_object() && cluster["status"]["tls"].is_null();
+        let invalid = rejection(cluster)
+            .filter(|(reason, _)| INVALID.contains(reason) && !has_fault && !awaits_secret);
         self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
         let (_, message) = invalid?;
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));

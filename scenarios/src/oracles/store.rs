@@ -36,7 +36,7 @@ pub(crate) fn stored(objects: &[(String, Bytes)], lineage: &Lineage) -> Option<S
     Some(Stored { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// A manifest names its history only where the cluster has continuous backup. Otherwise its time tells.
+/// Earlier builds recorded the history only for clusters with continuous backup. Without it, the time of the backup decides.
 fn is_of(manifest: &Value, lineage: &Lineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;

@@ -100,14 +100,16 @@ fn is_well(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(name(it) == pod && is_asked(it)))
-        && !is_full(cluster)
+        && !needs_restarts(cluster)
         && !members.iter().any(|it| has_lost_its_certificates(api, it))
 }
 
-/// Whether a NOSPACE alarm blocks writes. Pods stay ready, and a larger quota needs restarts.
-fn is_full(cluster: &Value) -> bool {
+/// Whether ready pods must be restarted: to raise the quota after a NOSPACE alarm, or to end a quorum recovery.
+fn needs_restarts(cluster: &Value) -> bool {
     let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|it| it["reason"] == "NoSpace")
+    let status = &cluster["status"];
+    let is_recovering = status["recoveries"].as_u64() > Some(0) && status["phase"] == "Scaling";
+    is_recovering || conditions.any(|it| it["reason"] == "NoSpace")
 }
 
 /// Whether the TLS Secret that a pod started with was deleted. Its member is ready, but rejects every new client.

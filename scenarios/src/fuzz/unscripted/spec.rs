@@ -172,8 +172,13 @@ impl Spec {
             let row = *rows.choose(random)?;
             let mut candidate = self.valid.clone();
             fill(&mut candidate, vec![row], random);
-            let is_visible =
-                !row.1.permanent && candidate["size"] != 0 && self.allows(&candidate, When::Always);
+            // Setting a section again would remove the fields in it, and those may be latent.
+            let replaces_section = document::get(&self.valid, row.0).is_some_and(Value::is_object)
+                && TABLE.below(row.0).any(|(path, field)| field.latent && self.has(path));
+            let is_visible = !replaces_section
+                && !row.1.permanent
+                && candidate["size"] != 0
+                && self.allows(&candidate, When::Always);
             is_visible.then(|| self.patch(|spec| spec.valid = candidate))?
         })
     }

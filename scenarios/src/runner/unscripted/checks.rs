@@ -131,6 +131,7 @@ impl Run<'_> {
                 && object["spec"]["bootstrap"]["restore"].is_object();
         let must_restore = oracles.is_restore_possible
             && !oracles.has_lost_backup
+            && !skips_a_minor_release(object)
             && release(&resource.version) >= oracles.newest_release;
         let is_rejected = match reason {
             "Restoring" | "RestorePending" => has_restore && !must_restore,
@@ -286,6 +287,12 @@ impl Run<'_> {
         })
         .await
     }
+}
+
+/// Whether the spec asks for an upgrade that the operator refuses, so that the cluster stays on its release.
+fn skips_a_minor_release(object: &Value) -> bool {
+    let minor = |part: &str| object[part]["version"].as_str().and_then(release).map(|it| it.1);
+    minor("spec").zip(minor("status")).is_some_and(|(wanted, running)| wanted > running + 1)
 }
 
 /// Whether the cluster is to change its minor release, and its backup store is one that no backup reaches.
