@@ -5,6 +5,7 @@
 //! finds the pod by its name. Of a cluster, one backup is made at a time.
 
 mod arguments;
+mod history;
 mod priority;
 
 use std::{
@@ -140,7 +141,7 @@ async fn reconcile(backup: Arc<EtcdBackup>, context: Arc<Context>) -> Result<Req
     let set = context.stores.stateful_set(name, &namespace);
     let goes_by = written.as_deref().map(|it| for_backups(it, set.as_deref()));
     let cluster = goes_by.as_ref().map(|it| &*it.cluster);
-    let pod = context.pod_of(&backup, &namespace);
+    let pod = context.pod_of(&backup, &namespace, cluster);
     let cluster_id = context.cluster_id(&backup, cluster).await?;
     let seen = Seen {
         backup: &backup,
@@ -288,14 +289,19 @@ impl Context {
     }
 
     /// The pod of the last attempt that the status counts.
-    fn pod_of(&self, backup: &EtcdBackup, namespace: &str) -> Option<AgentPod> {
+    fn pod_of(
+        &self,
+        backup: &EtcdBackup,
+        namespace: &str,
+        cluster: Option<&EtcdCluster>,
+    ) -> Option<AgentPod> {
         let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
         let uid = backup.metadata.uid.as_deref()?;
         let own = pod_names(backup, attempts).into_iter().find_map(|name| {
             let pod = self.pods.get(&ObjectRef::new(&name).within(namespace))?;
             is_owned_by(&*pod, uid).then_some(pod)
         });
-        own.map(|pod| agent_pod(&pod))
+        own.map(|pod| history::view(&pod, cluster))
     }
 
     /// Pods of attempts before the last one: what they had to say stands in the status.
@@ -340,6 +346,7 @@ impl Context {
             more: [arguments::of(backup, goes_by, attempt), spare, way_back].concat(),
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
+        history::record(&mut pod, cluster);
         if backup.annotations().contains_key(BEFORE_RESTORE) {
             let options = cluster.spec.backup.as_ref();
             hand_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));

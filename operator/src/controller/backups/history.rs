@@ -1,0 +1,61 @@
+//! Replaces a backup pod that has waited through a quorum recovery.
+//!
+//! The pod's arguments name the cluster's history. If it started late, it would store new data as part of the old history, and a
+//! restore of the latest state would prefer an older backup with a higher revision.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::{
+    api::EtcdCluster,
+    observe::{AgentPod, AgentState, agent_pod},
+};
+
+/// The annotation of a backup pod with the cluster's number of quorum recoveries when the pod was created. Absent for 0.
+const RECOVERIES: &str = "etcd.etcd.io/recoveries";
+
+pub(super) fn recoveries(cluster: &EtcdCluster) -> u32 {
+    cluster.status.as_ref().map_or(0, |it| it.recoveries)
+}
+
+pub(super) fn record(pod: &mut Value, cluster: &EtcdCluster) {
+    if recoveries(cluster) > 0 {
+        pod["metadata"]["annotations"][RECOVERIES] = json!(recoveries(cluster).to_string());
+    }
+}
+
+/// The state of a backup pod. One from before a quorum recovery that has not started counts as failed.
+pub(super) fn view(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
+    let mut view = agent_pod(pod);
+    let recorded = pod.annotations().get(RECOVERIES).and_then(|it| it.parse().ok()).unwrap_or(0);
+    let is_pending = pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Pending");
+    if is_pending && cluster.is_some_and(|it| recoveries(it) > recorded) {
+        let message =
+            "the cluster went through a quorum recovery before the pod started".to_owned();
+        view.state = AgentState::Failed { message, finished: view.created };
+    }
+    view
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cluster(recoveries: u32) -> EtcdCluster {
+        let cluster = json!({"metadata": {}, "spec": {}, "status": {"recoveries": recoveries}});
+        serde_json::from_value(cluster).expect("a cluster")
+    }
+
+    #[test]
+    fn only_a_pending_pod_from_before_a_recovery_counts_as_failed() {
+        let has_failed = |phase: &str, then: u32, now: u32| {
+            let mut pod = json!({"metadata": {"name": "b"}, "status": {"phase": phase}});
+            record(&mut pod, &cluster(then));
+            let pod = serde_json::from_value(pod).expect("a pod");
+            matches!(view(&pod, Some(&cluster(now))).state, AgentState::Failed { .. })
+        };
+        assert!(has_failed("Pending", 0, 1) && has_failed("Pending", 1, 2));
+        assert!(!has_failed("Pending", 1, 1) && !has_failed("Running", 0, 1));
+    }
+}
