@@ -284,6 +284,7 @@ impl Look<'_> {
 
     /// The certificates stay as they are. Members that started before the Secret was replaced still need a restart.
     async fn while_switching_off(&self, in_use: &InUse) -> Result<(Certificates, bool), Trouble> {
+        self.offer_to_members(in_use).await?;
         let useless = self.useless(in_use).await?;
         let is_settled = useless.is_empty();
         Ok((self.certificates(in_use, None, useless)?, is_settled))

@@ -30,11 +30,7 @@ impl Look<'_> {
     /// Hands out what is in use: whom members trust, and with what users connect.
     pub(super) async fn offer(&self, next: &InUse, signers: &Signers) -> Result<Offered, Trouble> {
         let (desired, identity) = (self.desired, &self.desired.identity);
-        let accepted = self.accepted_name(next);
-        if self.ours::<ConfigMap>(&accepted).await?.is_none() {
-            let accepted = render::accepted(desired, next);
-            self.put::<ConfigMap>(None, accepted).await?;
-        }
+        self.offer_to_members(next).await?;
         let for_clients = self.ours::<Secret>(&identity.client_tls_secret()).await?;
         let has = for_clients.as_ref().and_then(render::read_nameless);
         let known = render::for_clients(desired, next, has.as_ref());
@@ -62,6 +58,14 @@ impl Look<'_> {
             }
         }
         Ok(offered)
+    }
+
+    /// Creates the ConfigMap of trusted CAs that the members' pods mount.
+    pub(super) async fn offer_to_members(&self, in_use: &InUse) -> Result<(), Trouble> {
+        if self.ours::<ConfigMap>(&self.accepted_name(in_use)).await?.is_none() {
+            self.put::<ConfigMap>(None, render::accepted(self.desired, in_use)).await?;
+        }
+        Ok(())
     }
 
     /// Hands a user his own certificate; says whether that is another one than before.
