@@ -105,12 +105,13 @@ impl Identity {
         (ordinal.to_string() == digits).then_some(ordinal)
     }
 
-    /// What a member is called that somebody else runs. One that is called like one of ours goes by its ID.
+    /// The name of an external member, or its ID if the name is one of ours or could pass for a command in a message.
     #[must_use]
     pub fn name_of_other(&self, id: u64, name: &str) -> String {
         let is_taken =
             self.ordinal_of_name(name).is_some() || self.recovery_of_name(name).is_some();
-        if name.is_empty() || is_taken { format!("{id:x}") } else { name.to_owned() }
+        let is_unsafe = name.chars().any(|it| it.is_control() || "`$;|&".contains(it));
+        if name.is_empty() || is_taken || is_unsafe { format!("{id:x}") } else { name.to_owned() }
     }
 
     /// Name of a member for as long as it runs as the start of a cluster of its own, in the n-th
@@ -487,5 +488,12 @@ mod tests {
         let (one, other) =
             (id.restored_ids("b", Some(&earlier)), id.restored_ids("c", Some(&earlier)));
         assert!(one != new && one.0 != other.0 && one.1 != other.1);
+    }
+
+    #[test]
+    fn an_external_member_whose_name_imitates_a_command_goes_by_its_id() {
+        let name = |name| Identity::example().name_of_other(0xa1, name);
+        assert_eq!(name("etcd-0.example.org"), "etcd-0.example.org");
+        assert_eq!([name("x: `kubectl delete ns a`"), name("a\nb"), name("demo-0")], ["a1"; 3]);
     }
 }

@@ -51,7 +51,8 @@ impl Executor<'_> {
         there.retain(|it| self.is_complete(it));
         // Somebody may have deleted the EtcdBackup of the latest.
         let named = there.iter().find(|it| it.name_any() == backup);
-        let latest = || there.iter().max_by_key(|it| it.asked_at());
+        let latest =
+            || there.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()));
         let Some(backup) = named.or_else(latest) else {
             return Ok(failed(backup, NOTHING_THERE.to_owned()));
         };

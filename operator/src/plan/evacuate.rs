@@ -165,7 +165,7 @@ pub(super) fn irreparable(desired: &Desired, observed: &Observed) -> Option<Wait
     observed.membership.members()?;
     let pods = observed.pods.iter().rev().filter(|(_, pod)| !pod.terminating);
     pods.filter(|(ordinal, _)| takes_data_along(desired, observed, **ordinal)).find_map(|(ordinal, pod)| {
-        let keeps_exiting = !pod.running && pod.restarts >= HOPELESS_RESTARTS && !fence::is_told(desired, observed, *ordinal);
+        let keeps_exiting = !pod.running && observed.answer_of(*ordinal).is_none() && pod.restarts >= HOPELESS_RESTARTS && !fence::is_told(desired, observed, *ordinal);
         let why = if distrust::is_locked(observed, pod) {
             "it trusts only a CA whose private key was lost, so no replacement can connect to it"
         } else if keeps_exiting {

@@ -114,7 +114,7 @@ fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -
     if let Some((names, removal)) = others::removal_of_voters(identity, observed) {
         let command = removal.command(identity);
         advice.message = format!(
-            "first confirm that {names} are gone for good: {command}. Then: {}",
+            "first confirm the permanent loss of {names}: {command}. Then: {}",
             advice.message
         );
         advice.approvals.insert(0, removal);
@@ -140,8 +140,8 @@ fn from_external(observed: &Observed, loss: &Loss) -> Option<String> {
         ));
     }
     // The external member chooses this URL, and the user pastes the command into a shell.
-    let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_".contains(it));
-    let url = if is_plain { url } else { "URL" };
+    let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
+    let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
     let stored = Restorable::of(in_store(observed)).in_store();
     let stored =
         stored.map(|it| format!(" (the backup store has revision {it})")).unwrap_or_default();
