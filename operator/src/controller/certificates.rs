@@ -224,9 +224,7 @@ impl Look<'_> {
         let before = kept.as_ref().and_then(render::read_in_use);
         let tls = match (&self.desired.tls, &before) {
             (Some(tls), _) => tls,
-            (None, Some(before)) => {
-                return self.while_switching_off(before).await;
-            }
+            (None, Some(before)) => return self.while_switching_off(before).await,
             (None, None) => &WHILE_SWITCHING_OFF,
         };
         let signers = self.signers().await?;

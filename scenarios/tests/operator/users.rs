@@ -1,5 +1,7 @@
 //! Users of a cluster, each with a certificate and keys of his own.
 
+use std::time::Duration;
+
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{
     Api,
@@ -81,6 +83,15 @@ impl Stage {
         let written = client.put(key, "1", None).await;
         written.map(drop).map_err(|error| error.to_string())
     }
+
+    /// The DNS record of a restarted pod may change later than the cluster's status.
+    async fn until_writable_without_tls(&self) {
+        let started = Instant::now();
+        while let Err(error) = self.write(None, "/other").await {
+            assert!(started.elapsed() < Duration::from_secs(5), "{error}");
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
 }
 
 #[test]
@@ -137,7 +148,7 @@ fn each_user_has_his_own_keys_until_he_is_deleted() {
         let plain = json!(["http://demo-client.default.svc.cluster.local:2379"]);
         stage.until("demo", |status| status["endpoints"] == plain).await;
         stage.until_ready(1).await;
-        assert_eq!(stage.write(None, "/other").await, Ok(()), "nobody is asked");
+        stage.until_writable_without_tls().await;
     });
     run.expect("a simulation");
 }
