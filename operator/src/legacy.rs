@@ -10,6 +10,7 @@ pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
     use BackupWaitReason::*;
     let fragments = [
         ("nothing leads to", RestoreSourceUnusable),
+        // The current wording, for a status from which an older CRD has pruned the reason.
         ("the backup store cannot restore", RestoreSourceUnusable),
         ("the image of the members has no etcdutl", EtcdutlMissing),
         ("failed: member ", MemberUnavailable),

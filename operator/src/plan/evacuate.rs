@@ -163,19 +163,31 @@ const HOPELESS_RESTARTS: u32 = 3;
 /// copy of the data.
 pub(super) fn irreparable(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     observed.membership.members()?;
-    let pods = observed.pods.iter().rev().filter(|(_, pod)| !pod.terminating);
-    pods.filter(|(ordinal, _)| takes_data_along(desired, observed, **ordinal)).find_map(|(ordinal, pod)| {
-        let keeps_exiting = !pod.running && observed.answer_of(*ordinal).is_none() && pod.restarts >= HOPELESS_RESTARTS && !fence::is_told(desired, observed, *ordinal);
-        let why = if distrust::is_locked(observed, pod) {
-            "it trusts only a CA whose private key was lost, so no replacement can connect to it"
-        } else if keeps_exiting {
-            "its container keeps exiting"
-        } else {
-            return None;
-        };
-        let advice = recovery_advice::save_and_delete(desired, observed, *ordinal);
-        Some(Waiting::VoterUnhealthy { member: desired.identity.member(*ordinal), why: format!("{why}; {advice}") })
-    })
+    let (ordinal, why) = observed.pods.iter().rev().find_map(|(&ordinal, pod)| {
+        let why = why_restart_is_needed(desired, observed, ordinal, pod)?;
+        (!pod.terminating && takes_data_along(desired, observed, ordinal)).then_some((ordinal, why))
+    })?;
+    let advice = recovery_advice::save_and_delete(desired, observed, ordinal);
+    let member = desired.identity.member(ordinal);
+    Some(Waiting::VoterUnhealthy { member, why: format!("{why}; {advice}") })
+}
+
+fn why_restart_is_needed(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    pod: &PodView,
+) -> Option<&'static str> {
+    if distrust::is_locked(observed, pod) {
+        return Some(
+            "it trusts only a CA whose private key was lost, so no replacement can connect to it",
+        );
+    }
+    let keeps_exiting = !pod.running
+        && observed.answer_of(ordinal).is_none()
+        && pod.restarts >= HOPELESS_RESTARTS
+        && !fence::is_told(desired, observed, ordinal);
+    keeps_exiting.then_some("its container keeps exiting")
 }
 
 /// Members that have their data on a volume that goes with their pods, by name.

@@ -59,11 +59,12 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     }
     let source = approved(desired, observed)?;
     if runs {
-        let keep = recover::keep_deleted(desired, observed, None).filter(|_| source.unsaved);
-        return Some(match keep {
-            Some(_) => Plan { action: keep, ..restore::waiting(None, None, false) },
-            None => stop(desired, observed),
-        });
+        if source.unsaved
+            && let Some(keep) = recover::keep_deleted(desired, observed, None)
+        {
+            return Some(Plan { action: Some(keep), ..restore::waiting(None, None, false) });
+        }
+        return Some(stop(desired, observed));
     }
     if let Some(trouble) = in_the_way(desired, observed) {
         let since = unavailable_since(&observed.status);

@@ -237,43 +237,42 @@ fn copy_folder(from: &std::path::Path, to: &std::path::Path) {
     }
 }
 
-/// With fragments, etcd needs over a minute to send the first part of this revision.
-#[tokio::test]
-async fn a_delete_of_100_000_keys_is_stored() {
+/// Has `fill` write this many keys under `keys/`, backs them up, and waits until the log has their deletion in one revision.
+async fn stores_the_deletion_of(count: i64, fill: impl AsyncFn(&mut Client)) {
     for release in releases() {
         let data = tempfile::tempdir().expect("a folder");
         let member = Member::start(&release, data.path(), free_port(), free_port()).await;
         let (mut client, folders) = (member.client(None).await, Folders::new());
-        for batch in 0..800 {
-            let puts =
-                (0..125).map(|key| TxnOp::put(format!("many/{batch:05}/{key:05}"), "", None));
-            client.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await.expect("written");
-        }
+        fill(&mut client).await;
         back_up(&folders, member.port, "b", "2026-12-20T06:00:00Z", &[]).await;
         let follower = Follower::start(&folders, member.port);
-        let deleted = client.delete("many/", Some(DeleteOptions::new().with_prefix())).await;
-        assert_eq!(deleted.expect("deleted").deleted(), 100_000);
+        let deleted = client.delete("keys/", Some(DeleteOptions::new().with_prefix())).await;
+        assert_eq!(deleted.expect("deleted").deleted(), count);
         stored(&folders, revision(&mut client).await).await;
         follower.end().await.expect("it ends well");
     }
 }
 
+/// With fragments, etcd needs over a minute to send the first part of this revision.
+#[tokio::test]
+async fn a_delete_of_100_000_keys_is_stored() {
+    stores_the_deletion_of(100_000, async |client| {
+        for batch in 0..800 {
+            let puts =
+                (0..125).map(|key| TxnOp::put(format!("keys/{batch:05}/{key:05}"), "", None));
+            client.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await.expect("written");
+        }
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_revision_above_32_mib_is_stored_in_fragments() {
-    for release in releases() {
-        let data = tempfile::tempdir().expect("a folder");
-        let member = Member::start(&release, data.path(), free_port(), free_port()).await;
-        let (mut client, folders) = (member.client(None).await, Folders::new());
+    stores_the_deletion_of(70, async |client| {
         for key in 0..70 {
-            client
-                .put(format!("big/{key}/{}", "k".repeat(512 << 10)), "", None)
-                .await
-                .expect("written");
+            let key = format!("keys/{key}/{}", "k".repeat(512 << 10));
+            client.put(key, "", None).await.expect("written");
         }
-        back_up(&folders, member.port, "b", "2026-12-20T06:00:00Z", &[]).await;
-        let follower = Follower::start(&folders, member.port);
-        client.delete("big/", Some(DeleteOptions::new().with_prefix())).await.expect("deleted");
-        stored(&folders, revision(&mut client).await).await;
-        follower.end().await.expect("it ends well");
-    }
+    })
+    .await;
 }

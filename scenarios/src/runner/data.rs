@@ -72,6 +72,6 @@ impl Run<'_> {
 pub(super) fn holds(expectation: &Expectation, wrong: Option<String>) -> Result<(), Stopped> {
     wrong.map_or(Ok(()), |what| {
         let reason = format!("`{expectation}` does not hold: {what}");
-        Err(Stopped { aspect: None, verdict: Verdict::Safety, reason })
+        Err(Stopped::new(Verdict::Safety, reason))
     })
 }

@@ -80,11 +80,7 @@ impl Run<'_> {
     async fn turn_the_page(&mut self, episodes: u32) -> Result<(), Stopped> {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
-            return Err(Stopped {
-                aspect: None,
-                verdict: Verdict::Safety,
-                reason: violation.to_string(),
-            });
+            return Err(Stopped::new(Verdict::Safety, violation.to_string()));
         }
         self.ended_histories.require_decided()?;
         if let Err(why) = self.user.forget(self.histories).await {

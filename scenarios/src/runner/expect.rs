@@ -360,25 +360,13 @@ fn identity(look: &Observation) -> Vec<(&str, u32, Option<u64>)> {
 }
 
 fn late(expectation: &Expectation, missing: &str) -> Stopped {
-    Stopped {
-        aspect: None,
-        verdict: Verdict::Liveness,
-        reason: format!("`{expectation}` did not come true: {missing}"),
-    }
+    Stopped::new(Verdict::Liveness, format!("`{expectation}` did not come true: {missing}"))
 }
 
 fn changed(expectation: &Expectation, what: &str) -> Stopped {
-    Stopped {
-        aspect: None,
-        verdict: Verdict::Liveness,
-        reason: format!("`{expectation}` did not hold: {what}"),
-    }
+    Stopped::new(Verdict::Liveness, format!("`{expectation}` did not hold: {what}"))
 }
 
 fn unsafe_because(expectation: &Expectation, violation: &chaos::Violation) -> Stopped {
-    Stopped {
-        aspect: None,
-        verdict: Verdict::Safety,
-        reason: format!("`{expectation}` does not hold: {violation}"),
-    }
+    Stopped::new(Verdict::Safety, format!("`{expectation}` does not hold: {violation}"))
 }

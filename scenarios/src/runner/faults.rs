@@ -249,7 +249,7 @@ impl Run<'_> {
         self.note(format!("fault: {reason}"));
         if must && !fault.chooses_its_victim() {
             let verdict = Verdict::Crash;
-            return Err(Stopped { aspect: None, verdict, reason });
+            return Err(Stopped::new(verdict, reason));
         }
         self.missed(&fault);
         Ok(())

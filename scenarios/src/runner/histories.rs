@@ -35,9 +35,9 @@ impl Histories {
 
     /// Fails if a check of any history reached no decision.
     pub(super) fn require_decided(&self) -> Result<(), Stopped> {
-        self.undecided.as_ref().map_or(Ok(()), |check| {
-            Err(Stopped { aspect: None, verdict: Verdict::Undecided, reason: check.to_string() })
-        })
+        self.undecided
+            .as_ref()
+            .map_or(Ok(()), |check| Err(Stopped::new(Verdict::Undecided, check.to_string())))
     }
 }
 

@@ -53,6 +53,13 @@ struct Stopped {
     aspect: Option<Aspect>,
 }
 
+impl Stopped {
+    /// Without an aspect. `Run::judge` sets the aspect of a failed expectation.
+    fn new(verdict: Verdict, reason: String) -> Self {
+        Self { verdict, reason, aspect: None }
+    }
+}
+
 impl From<WorldFailed> for Stopped {
     fn from(failed: WorldFailed) -> Self {
         let aspect = matches!(failed, WorldFailed::Etcd(_)).then_some(Aspect::GetsThere);
@@ -144,11 +151,10 @@ fn longest(scenario: &Scenario) -> Duration {
 
 fn stuck(after: Duration) -> Stopped {
     let minutes = after.as_secs() / 60;
-    Stopped {
-        aspect: None,
-        verdict: Verdict::Crash,
-        reason: format!("the run was stuck: it had not ended after {minutes} minutes"),
-    }
+    Stopped::new(
+        Verdict::Crash,
+        format!("the run was stuck: it had not ended after {minutes} minutes"),
+    )
 }
 
 struct Run<'a> {
@@ -396,7 +402,7 @@ impl Run<'_> {
         }
         match self.watch.violations().first() {
             Some(first) if self.ends_when_broken && self.user.elapsed() > first.at + AFTERWARDS => {
-                Err(Stopped { aspect: None, verdict: Verdict::Safety, reason: first.to_string() })
+                Err(Stopped::new(Verdict::Safety, first.to_string()))
             }
             _ => self.follow_advice().await,
         }

@@ -48,10 +48,12 @@ fn only_found(attempt: &Attempt) -> Vec<String> {
 /// The history that the backup belongs to, within which its revision orders it, and how long the log is kept.
 fn log(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
-    let recoveries = Some(("--recoveries", i64::from(super::history::recoveries(cluster))));
-    let hours = continuous.and_then(|it| it.hours()).map(|it| ("--log-hours", it));
-    let words = recoveries.into_iter().chain(hours);
-    words.flat_map(|(flag, number)| [flag.to_owned(), number.to_string()]).collect()
+    let mut words =
+        vec!["--recoveries".to_owned(), super::history::recoveries(cluster).to_string()];
+    if let Some(hours) = continuous.and_then(|it| it.hours()) {
+        words.extend(["--log-hours".to_owned(), hours.to_string()]);
+    }
+    words
 }
 
 fn packing(cluster: &EtcdCluster) -> Vec<String> {

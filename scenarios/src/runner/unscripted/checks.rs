@@ -80,7 +80,7 @@ impl Run<'_> {
                 Progress::DeadEnd(_) => {}
                 Progress::Waiting(missing) if now >= deadline => {
                     let reason = format!("`{expectation}` did not come true: {missing}");
-                    return Err(Stopped { aspect: None, verdict: Verdict::Liveness, reason });
+                    return Err(Stopped::new(Verdict::Liveness, reason));
                 }
                 Progress::Waiting(_) => dead_end_since = None,
             }
@@ -91,7 +91,7 @@ impl Run<'_> {
     fn seen(&self) -> Result<(&Observation, &Resource), Stopped> {
         let seen = self.last.as_ref().and_then(|look| Some((look, look.resource.as_ref()?)));
         let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
-        seen.ok_or(Stopped { aspect: None, verdict: Verdict::Crash, reason })
+        seen.ok_or(Stopped::new(Verdict::Crash, reason))
     }
 
     async fn recovers(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
@@ -289,18 +289,22 @@ impl Run<'_> {
     }
 }
 
+/// The minor release in the spec and the one in the status.
+fn wanted_and_running(object: &Value) -> Option<((u16, u16), (u16, u16))> {
+    let minor = |part: &str| object[part]["version"].as_str().and_then(release);
+    minor("spec").zip(minor("status"))
+}
+
 /// Whether the spec asks for an upgrade that the operator refuses, so that the cluster stays on its release.
 fn skips_a_minor_release(object: &Value) -> bool {
-    let minor = |part: &str| object[part]["version"].as_str().and_then(release).map(|it| it.1);
-    minor("spec").zip(minor("status")).is_some_and(|(wanted, running)| wanted > running + 1)
+    wanted_and_running(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
 /// Whether the cluster is to change its minor release, and its backup store is one that no backup reaches.
 fn awaits_impossible_backup(object: &Value) -> bool {
-    let minor = |part: &str| object[part]["version"].as_str().and_then(release);
     object["spec"]["backup"]["store"].is_object()
         && !TABLE.has_reachable_store(&object["spec"])
-        && minor("spec").zip(minor("status")).is_some_and(|(wanted, running)| wanted != running)
+        && wanted_and_running(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Names the state by its condition reason, which is the same in every run that is stuck for the same cause.
