@@ -1,11 +1,10 @@
-//! From what the user wrote to what can be planned.
+//! Validates an EtcdCluster spec and converts it to [`Desired`].
 //!
-//! Owns: the checks that a schema cannot state, or that an older schema may have let through.
-//! What else decides what is wanted is in `validate/facts.rs`.
-//! Always holds: after this step nobody reads the raw spec again; a version that etcd cannot go to
-//! is never rendered: the one that runs is, until the spec names another.
-//! Deliberately does not know: the state of the cluster, except for the versions that its status
-//! recorded.
+//! Covers the checks that a schema cannot express or that an older CRD may have skipped. It reads no cluster state
+//! except the status; `validate/desired_state.rs` adds the rest.
+//!
+//! Invariants: later steps never read the raw spec. A version that etcd cannot move to is never rendered; members keep
+//! the running version.
 
 mod client_certificates;
 mod defaults;
@@ -29,96 +28,98 @@ use crate::{
     version::{EtcdVersion, Faulty, NotAVersion, PathRefused, Running, SUPPORTED},
 };
 
-/// A spec that cannot be planned.
+/// The reason why a spec is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    /// What stands in a field cannot be.
+    /// One or more fields have invalid values.
     #[error("{0}")]
     Fields(String),
-    /// Over the limit.
+    /// `spec.size` exceeds the maximum.
     #[error("spec.size is {size}: set it to a number from 0 to {MAX_SIZE}")]
     Size {
-        /// What the user wrote.
+        /// The value of `spec.size`.
         size: u32,
     },
-    /// Not a version.
+    /// `spec.version` cannot be parsed.
     #[error("spec.version: {0}")]
     Version(#[from] NotAVersion),
-    /// Two versions.
+    /// The image tag and `spec.version` name different versions.
     #[error(
-        "spec.image has the tag {tag:?} and spec.version is {version}: leave the tag out, or make them the same"
+        "spec.image has the tag {tag:?} and spec.version is {version}: leave the tag out, or \
+         make them the same"
     )]
     ImageTag {
-        /// The tag.
+        /// The tag of `spec.image`.
         tag: String,
-        /// The version in the spec.
+        /// The value of `spec.version`.
         version: EtcdVersion,
     },
-    /// A version this operator does not know how to run.
+    /// The operator does not support this etcd version.
     #[error("spec.version {version} is not supported: use a release of {SUPPORTED}")]
     Unsupported {
-        /// What the user wrote.
+        /// The value of `spec.version`.
         version: EtcdVersion,
     },
-    /// Not for a new cluster.
+    /// A new cluster requests an etcd version with a known serious bug.
     #[error(transparent)]
     Faulty(#[from] Faulty),
-    /// Not an amount of bytes.
+    /// `spec.storage.size` is not a positive byte quantity.
     #[error("spec.storage.size {size:?} is not an amount of bytes: write it like 8Gi")]
     StorageSize {
-        /// What the user wrote.
+        /// The value of `spec.storage.size`.
         size: String,
     },
-    /// Too short for the heartbeat.
+    /// The election timeout is less than five heartbeat intervals.
     #[error(
-        "spec.options.electionTimeoutMs is {election}, heartbeatIntervalMs {heartbeat}: make it at least 5 times as long"
+        "spec.options.electionTimeoutMs is {election}, heartbeatIntervalMs {heartbeat}: set the \
+         election timeout to at least 5 times the heartbeat interval"
     )]
     ElectionTimeout {
-        /// Milliseconds.
+        /// Election timeout in milliseconds.
         election: i64,
-        /// Milliseconds.
+        /// Heartbeat interval in milliseconds.
         heartbeat: i64,
     },
-    /// A label or annotation that is not the user's.
+    /// The pod template sets a reserved label or annotation.
     #[error("spec.podTemplate.metadata has {key}, which is reserved: choose another key")]
     ReservedKey {
-        /// Which one.
+        /// The reserved key.
         key: String,
     },
-    /// Nobody can connect to it.
+    /// An entry of `spec.tls.dnsNames` is neither a DNS name nor an IP address.
     #[error("spec.tls.dnsNames has {name:?}, which is neither a DNS name nor an IP address")]
     DnsName {
-        /// What the user wrote.
+        /// The invalid entry.
         name: String,
     },
-    /// The cluster cannot begin with these.
+    /// The cluster cannot bootstrap because its certificates are unusable.
     #[error("spec.tls: {0}")]
     Certificates(String),
-    /// The cluster begins once somebody has signed one.
+    /// The cluster cannot bootstrap until an external issuer signs its certificate.
     #[error("{0}")]
     CertificateAwaited(String),
     /// The operator issues no certificates while the cluster is paused.
     #[error("{0}: to have the operator issue certificates, remove the annotation {PAUSED}")]
     PausedWithoutCertificates(String),
-    /// The API server always sets these; their absence means that this object never was stored.
+    /// A metadata field that the API server always sets is missing, so the object was never stored.
     #[error("metadata.{field} is missing: the object does not come from an API server")]
     Metadata {
-        /// Which one.
+        /// The name of the missing field.
         field: &'static str,
     },
 }
 
-/// Checks the resource. What a cluster has already decides nothing here: see `validate/facts.rs`.
+/// Validates an EtcdCluster without looking at its live objects. See `validate/desired_state.rs` for those.
 ///
 /// # Errors
-/// See [`Invalid`]; each names the field and what is allowed.
+/// See [`InvalidSpec`]; each error names the field and the allowed values.
 pub fn validate(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
     let mut desired = checked(cluster, domain)?;
     desired.template_hash = resources::template_hash(&desired);
     Ok(desired)
 }
 
-/// The version that is wanted, if the rest can be followed.
+/// Validates the fields that do not depend on the status, and returns the parsed `spec.version`.
 fn readable(spec: &EtcdClusterSpec) -> Result<EtcdVersion, Invalid> {
     if !spec.refused.is_empty() {
         return Err(Invalid::Fields(spec.refused.join("; ")));
@@ -144,7 +145,7 @@ fn readable(spec: &EtcdClusterSpec) -> Result<EtcdVersion, Invalid> {
     Ok(wanted)
 }
 
-/// The same without the hash of what members get, which goes over all of it.
+/// Like [`validate`], but leaves out the template hash, which must be computed last.
 fn checked(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
     let spec = &cluster.spec;
     let wanted = readable(spec)?;
@@ -154,7 +155,7 @@ fn checked(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
         None => None,
         Some((tls, None)) => tls,
         Some((tls, Some(invalid))) if cluster.has_begun() => {
-            refused.get_or_insert(format!("{invalid}; it is left out"));
+            refused.get_or_insert(format!("{invalid}; the name is ignored"));
             tls
         }
         Some((_, Some(invalid))) => return Err(invalid),
@@ -194,7 +195,7 @@ fn checked(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
     })
 }
 
-/// Which release members are to run, and what of the spec is not followed in that.
+/// The etcd version and image that members should run, and why the spec's choice was rejected, if it was.
 struct Runs {
     version: EtcdVersion,
     version_refused: Option<PathRefused>,
@@ -203,7 +204,7 @@ struct Runs {
     image: String,
 }
 
-/// A cluster that runs goes on with what it has, whatever the user writes meanwhile.
+/// Chooses the etcd version and image. A running cluster keeps its version if the spec requests an invalid one.
 fn runs(
     spec: &EtcdClusterSpec,
     running: Option<Running>,
@@ -237,13 +238,15 @@ fn runs(
     Ok(Runs {
         version,
         version_refused: path.err().filter(|_| asked.is_ok()),
-        refused: asked.err().map(|invalid| format!("{invalid}; members go on with {version}")),
+        refused: asked
+            .err()
+            .map(|invalid| format!("{invalid}; members keep running etcd {version}")),
         downgrade,
         image,
     })
 }
 
-/// What is wanted with the names that can be had, and what is wrong with another one.
+/// Returns the TLS settings with only the valid DNS names, and an error for the first invalid name.
 fn tls(options: &TlsOptions) -> (Option<Tls>, Option<Invalid>) {
     let is_name = |name: &&String| {
         let name = name.strip_prefix("*.").unwrap_or(name);
@@ -263,7 +266,7 @@ fn tls(options: &TlsOptions) -> (Option<Tls>, Option<Invalid>) {
     (tls, invalid)
 }
 
-/// The same for the earlier minor release that is wanted, once databases are prepared for it.
+/// Switches to the version and image of the pending downgrade. Call this once etcd has prepared its databases.
 #[must_use]
 pub fn downgraded(mut desired: Desired) -> Desired {
     if let Some(Downgrade { to, image }) = desired.downgrade.take() {
@@ -273,15 +276,15 @@ pub fn downgraded(mut desired: Desired) -> Desired {
     desired
 }
 
-/// An image without its tag or digest.
+/// Returns an image reference without its tag or digest.
 pub(crate) fn repository(image: &str) -> &str {
     let name = image.rfind('/').map_or(0, |slash| slash + 1);
     let end = image[name..].find([':', '@']);
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// A tag or a digest of the user's own stands, for registries that name releases in another way. It says which
-/// version runs, so it goes by the version that is wanted, and is left out where that one is refused.
+/// Returns the image for the version `runs`. A custom tag or digest is kept, for registries that tag releases
+/// differently, but only if `runs` is the requested version, because the tag determines what runs.
 fn image(image: &str, wanted: EtcdVersion, runs: EtcdVersion) -> Result<String, Invalid> {
     let repository = repository(image);
     let tag = &image[repository.len()..];
@@ -297,14 +300,14 @@ fn image(image: &str, wanted: EtcdVersion, runs: EtcdVersion) -> Result<String, 
     }
 }
 
-/// The release that the tag of an image names, if it names one.
+/// Parses the etcd version from an image's tag, if the tag contains one.
 pub(crate) fn release(image: &str) -> Option<EtcdVersion> {
     let tag = image[repository(image).len()..].strip_prefix(':')?;
     let tag = tag.split('@').next()?.trim_start_matches('v');
     tag.split('-').next()?.parse().ok()
 }
 
-/// Who a cluster is. Nobody knows yet how its members reach each other.
+/// Builds the cluster's [`Identity`] from its metadata. The caller sets `secure_peers` and `volumes` later.
 pub(crate) fn identity(cluster: &EtcdCluster, domain: &str) -> Result<Identity, Invalid> {
     let missing = |field| Invalid::Metadata { field };
     Ok(Identity {
@@ -317,7 +320,7 @@ pub(crate) fn identity(cluster: &EtcdCluster, domain: &str) -> Result<Identity, 
     })
 }
 
-/// What the status says of its members; nothing before the cluster has begun.
+/// Returns the range of member versions recorded in the status, or `None` before bootstrap.
 fn running(status: Option<&EtcdClusterStatus>) -> Option<Running> {
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let latest = status?.version.as_ref().and_then(read)?;

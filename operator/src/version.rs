@@ -1,43 +1,38 @@
-//! etcd versions and what follows from them.
-//!
-//! Owns: parsing, ordering, and the tables of what a version can do and where it may lead.
+//! etcd versions: parsing, ordering, per-version features and allowed upgrade paths.
 
 use std::{fmt, str::FromStr};
 
-/// A release of etcd.
+/// An etcd release version, `MAJOR.MINOR.PATCH`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EtcdVersion {
-    /// 3.
     pub major: u16,
-    /// From 5.
     pub minor: u16,
-    /// From 0.
     pub patch: u16,
 }
 
-/// Learners at once, where etcd lets us choose. Its own limit is 1.
+/// Maximum number of concurrent learners on etcd versions where the limit is configurable. etcd's default is 1.
 pub const MOST_LEARNERS: usize = 2;
 
-/// A minor release of etcd that this operator runs.
+/// A supported etcd minor release and its patch requirements.
 struct Line {
     minor: u16,
-    /// Patches before this one are started for no new cluster, and gone to by none.
+    /// Oldest patch that a cluster may be created with or moved to.
     least: u16,
-    /// What is wrong with them.
+    /// The known bug in patches older than `least`.
     fault: &'static str,
-    /// The first patch of the minor release before that may run beside this one, on the way here or back.
+    /// Oldest patch of the previous minor release that can run alongside this one during an upgrade or downgrade.
     follows: u16,
-    /// The first patch that shows a user no keys of others: before, whoever may read one key may watch all that come
-    /// after it (GHSA-xg4h-6gfc-h4m8).
+    /// First patch that fixes GHSA-xg4h-6gfc-h4m8, which lets a user who can read one key watch all later keys.
     keeps_apart: u16,
 }
 
-/// etcd issue 21355, taken back in 3.6.9.
+/// First and last release with increased watch memory use (etcd issue 21355, reverted in 3.6.9).
 const HUNGRY: (EtcdVersion, EtcdVersion) =
     (EtcdVersion { major: 3, minor: 6, patch: 5 }, EtcdVersion { major: 3, minor: 6, patch: 8 });
 
-/// Where the patches come from: etcd's change logs, and its pages "Upgrade etcd from 3.5 to 3.6" and "from 3.6 to 3.7".
-/// Up to 3.5.25, members that were removed come back in 3.6, and voters come back as learners (etcd issues 20967, 19557).
+/// The supported minor releases. Sources: etcd's changelogs and its guides "Upgrade etcd from 3.5 to 3.6" and "from 3.6
+/// to 3.7". After an upgrade to 3.6 from 3.5.25 or older, removed members can reappear and voters can become learners
+/// (etcd issues 20967, 19557).
 static LINES: [Line; 3] = [
     Line {
         minor: 5,
@@ -49,74 +44,78 @@ static LINES: [Line; 3] = [
     Line {
         minor: 6,
         least: 5,
-        fault: "a member may not start again once another one was removed",
+        fault: "a member may fail to restart after another member was removed",
         follows: 26,
         keeps_apart: 14,
     },
     Line { minor: 7, least: 0, fault: "", follows: 11, keeps_apart: 1 },
 ];
 
-/// Minor releases that are supported, as people say it.
+/// The supported minor releases, formatted for messages.
 pub const SUPPORTED: &str = "3.5, 3.6 or 3.7";
 
-/// What a new cluster runs whose user names no version: the latest release of a line that others have run for long.
+/// Version used when `spec.version` is unset: the latest patch of a minor release with a long production record.
 pub const DEFAULT_VERSION: &str = "3.6.17";
 
-/// Why a cluster may not go to the wanted version.
+/// The reason why a cluster cannot move to the requested etcd version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathRefused {
-    /// Back over a minor.
+    /// The downgrade would skip a minor release.
     #[error(
-        "etcd goes back one minor at a time: {from} runs and {to} is wanted; set spec.version to a release of {}.{} first", from.major, from.minor - 1
+        "etcd is downgraded one minor version at a time, and the cluster runs {from} but the \
+         spec requests {to}; set spec.version to a release of {}.{} first", from.major, from.minor - 1
     )]
     Downgrade {
-        /// What runs.
+        /// The running version.
         from: EtcdVersion,
-        /// What is wanted.
+        /// The requested version.
         to: EtcdVersion,
     },
-    /// Over a minor.
+    /// The upgrade would skip a minor release.
     #[error(
-        "etcd is upgraded one minor at a time: {from} runs and {to} is wanted; set spec.version to a release of {}.{} first", from.major, from.minor + 1
+        "etcd is upgraded one minor version at a time, and the cluster runs {from} but the spec \
+         requests {to}; set spec.version to a release of {}.{} first", from.major, from.minor + 1
     )]
     Skips {
-        /// What runs.
+        /// The running version.
         from: EtcdVersion,
-        /// What is wanted.
+        /// The requested version.
         to: EtcdVersion,
     },
-    /// To another minor from a patch that is not ready for it.
+    /// The running patch is too old for an upgrade to the next minor release.
     #[error(
-        "etcd {to} may only follow {least} or later and a member runs {from}: set spec.version to the latest {}.{} first", least.major, least.minor
+        "upgrading to etcd {to} requires {least} or later, but a member runs {from}: set \
+         spec.version to the latest {}.{} first", least.major, least.minor
     )]
     TooEarly {
-        /// What runs.
+        /// The running version.
         from: EtcdVersion,
-        /// What is wanted.
+        /// The requested version.
         to: EtcdVersion,
-        /// The first release that may.
+        /// Oldest version from which `to` can be reached.
         least: EtcdVersion,
     },
-    /// Back to a patch that must not run beside what runs.
+    /// The downgrade target is too old to run alongside the running version.
     #[error(
-        "etcd {from} runs, no {}.{} before {least} may run beside it, and {to} is wanted: set spec.version to {least} or later", least.major, least.minor
+        "cannot downgrade etcd {from} to {to}, because {}.{} releases before {least} cannot run \
+         alongside it: set spec.version to {least} or later", least.major, least.minor
     )]
     TooLateBack {
-        /// What runs.
+        /// The running version.
         from: EtcdVersion,
-        /// What is wanted.
+        /// The requested version.
         to: EtcdVersion,
-        /// The first release that may.
+        /// Oldest version that can run alongside `from`.
         least: EtcdVersion,
     },
-    /// To a release with a fault that costs members or data.
+    /// The requested version has a known bug that can lose members or data.
     #[error(transparent)]
     Faulty(#[from] Faulty),
 }
 
-/// A release with a fault that costs members or data.
+/// Error for an etcd version with a known bug that can lose members or data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("etcd {version} has a fault, {fault}: set spec.version to {least} or later")]
+#[error("etcd {version} has a known bug ({fault}): set spec.version to {least} or later")]
 pub struct Faulty {
     version: EtcdVersion,
     fault: &'static str,
@@ -124,7 +123,7 @@ pub struct Faulty {
 }
 
 impl PathRefused {
-    /// A stable word for conditions.
+    /// Returns the condition reason for this error.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -134,27 +133,27 @@ impl PathRefused {
     }
 }
 
-/// What the members of a cluster run, or ran when they last answered.
+/// The newest and oldest etcd versions that a cluster's members last reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Running {
-    /// The latest version.
+    /// The newest member version.
     pub latest: EtcdVersion,
-    /// The earliest one. While it is of the minor release before, etcd keeps to that one.
+    /// The oldest member version. etcd's cluster version stays at this minor release.
     pub earliest: EtcdVersion,
 }
 
 impl Running {
-    /// Whether that is a minor release before the one that every member runs: etcd has to prepare databases for it.
+    /// Whether `to` is an older minor release than every member runs, so that etcd must first prepare its databases.
     #[must_use]
     pub fn goes_behind(self, to: EtcdVersion) -> bool {
         self.earliest.is_later_minor_than(to)
     }
 
-    /// May the cluster go on to another version? One minor at a time, up or back: etcd's documentation, "Upgrading etcd
-    /// clusters" and "Downgrading etcd clusters".
+    /// Checks that the cluster can move to version `to`. etcd upgrades and downgrades one minor release at a time (see
+    /// "Upgrading etcd clusters" and "Downgrading etcd clusters" in its documentation).
     ///
     /// # Errors
-    /// What speaks against it, and what to do instead.
+    /// The error says why the change is not allowed and which version to use instead.
     pub fn may_become(self, to: EtcdVersion) -> Result<(), PathRefused> {
         let Self { latest, earliest } = self;
         if [latest, earliest].contains(&to) {
@@ -183,25 +182,26 @@ impl Running {
     }
 }
 
-/// Text that is not a version.
+/// Error for a string that is not a `MAJOR.MINOR.PATCH` version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("version {text:?} is not of the form MAJOR.MINOR.PATCH, such as 3.6.17")]
 pub struct NotAVersion {
     text: String,
 }
 
-/// A backup of a later minor release than that which is to read it.
+/// Error for a backup from a newer etcd minor release than the one that would restore it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("was made by etcd {made}, which {reader} cannot read")]
 pub struct TooNew {
-    /// Version that made it.
+    /// The etcd version that created the backup.
     pub made: EtcdVersion,
-    /// Version that is to read it.
+    /// The etcd version that would restore the backup.
     pub reader: EtcdVersion,
 }
 
 impl EtcdVersion {
-    /// Whether this etcd reads a backup that names this version. Of one that names none, etcd itself has to tell.
+    /// Checks that this version can restore a backup created by version `made`. If `made` cannot be parsed, the check
+    /// is left to etcd.
     pub(crate) fn reads_backup_of(self, made: &str) -> Result<(), TooNew> {
         match made.parse::<Self>() {
             Ok(made) if made.is_later_minor_than(self) => Err(TooNew { made, reader: self }),
@@ -209,24 +209,24 @@ impl EtcdVersion {
         }
     }
 
-    /// Whether this is of a later minor release, behind which etcd does not go back.
+    /// Whether this version belongs to a newer minor release than `other`.
     #[must_use]
     pub fn is_later_minor_than(self, other: Self) -> bool {
         (self.major, self.minor) > (other.major, other.minor)
     }
 
-    /// Learners that a cluster of this version may have at once when created by this operator. The
-    /// setting came with 3.6.
+    /// Maximum number of concurrent learners in a cluster that the operator creates with this version. The limit is
+    /// configurable since 3.6.
     #[must_use]
     pub fn learner_limit(self) -> usize {
         if (self.major, self.minor) >= (3, 6) { MOST_LEARNERS } else { 1 }
     }
 
-    /// May a cluster whose members all run this version go on to another one? What is asked of those that were once
-    /// started anew from a survivor is asked of all by now. While versions are mixed, see [`Running`].
+    /// Checks that a cluster whose members all run this version can move to `wanted`. `_recovered` is ignored. For
+    /// mixed versions, see [`RunningVersions`].
     ///
     /// # Errors
-    /// What speaks against it, and what to do instead.
+    /// The error says why the change is not allowed and which version to use instead.
     pub fn may_become(self, wanted: Self, _recovered: bool) -> Result<(), PathRefused> {
         let (latest, earliest) = (self, self);
         Running { latest, earliest }.may_become(wanted)
@@ -236,16 +236,16 @@ impl EtcdVersion {
         LINES.iter().find(|line| (self.major, self.minor) == (3, line.minor))
     }
 
-    /// Whether this operator knows how to run it.
+    /// Whether the operator supports this minor release.
     #[must_use]
     pub fn is_supported(self) -> bool {
         self.line().is_some()
     }
 
-    /// Whether anybody should begin to run it.
+    /// Checks that this version has no known bug that can lose members or data.
     ///
     /// # Errors
-    /// Names the fault.
+    /// The error names the bug and the first fixed version.
     pub fn check(self) -> Result<(), Faulty> {
         match self.line() {
             Some(line) if self.patch < line.least => Err(Faulty {
@@ -257,7 +257,8 @@ impl EtcdVersion {
         }
     }
 
-    /// The release to go to for users to see their own keys only; None where they do.
+    /// Returns the first patch that stops users from watching other users' keys, or `None` if this version has that
+    /// fix.
     #[must_use]
     pub fn keeps_users_apart_from(self) -> Option<Self> {
         let patch = self.line()?.keeps_apart;
@@ -270,8 +271,8 @@ impl EtcdVersion {
         (self.major, self.minor) >= (3, 6)
     }
 
-    /// Whether a member may be defragmented. Before 3.5.23 and 3.6.5, one that is sent the database meanwhile may
-    /// come out of it with other data (etcd's change logs).
+    /// Whether defragmentation is safe. Before 3.5.23 and 3.6.5, a member that receives a snapshot while defragmenting
+    /// can end up with inconsistent data (etcd's changelogs).
     #[must_use]
     pub fn defragments_safely(self) -> bool {
         match (self.major, self.minor) {
@@ -289,19 +290,20 @@ impl EtcdVersion {
         false
     }
 
-    /// Whether members may compare their data after compactions. Before 3.5.10, one that was started again during a
-    /// compaction finds a wrong hash, and no more writes are taken (etcd issue 15919).
+    /// Whether the compaction hash check is safe to enable. Before 3.5.10, a member that restarts during a compaction
+    /// computes a wrong hash, and the cluster stops accepting writes (etcd issue 15919).
     #[must_use]
     pub fn compares_soundly(self) -> bool {
         self >= Self { major: 3, minor: 5, patch: 10 }
     }
 
-    /// What to know before members run this release.
+    /// Returns a warning about this version for the user, if there is one.
     #[must_use]
     pub fn caution(self) -> Option<&'static str> {
         let (first, last) = HUNGRY;
         (first..=last).contains(&self).then_some(
-            "3.6.5 to 3.6.8 need up to 2.6 times the memory where there are many watches: 3.6.9 does not",
+            "etcd 3.6.5 to 3.6.8 need up to 2.6 times the memory when there are many watches; \
+             this is fixed in 3.6.9",
         )
     }
 
@@ -352,7 +354,7 @@ mod tests {
         text.parse().expect("a version")
     }
 
-    /// Whether members of these two versions may all come to run the third.
+    /// Checks a move to `to` for members that run `earliest` and `latest`, and returns the condition reason on failure.
     fn may(earliest: &str, latest: &str, to: &str) -> Result<(), &'static str> {
         let (earliest, latest) = (read(earliest), read(latest));
         let path = Running { latest, earliest }.may_become(read(to));
@@ -397,7 +399,7 @@ mod tests {
         assert_eq!(may("3.7.4", "3.7.4", "3.6.11"), Ok(()));
         assert_eq!(may("3.6.17", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
         assert_eq!(may("3.5.26", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
-        assert_eq!(may("3.5.21", "3.6.17", "3.5.21"), Ok(()), "taken back");
+        assert_eq!(may("3.5.21", "3.6.17", "3.5.21"), Ok(()), "rolling back an unfinished upgrade");
     }
 
     #[test]

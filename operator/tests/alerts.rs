@@ -1,6 +1,6 @@
-//! Alerts fire when they are to, and ask for what there is.
+//! Tests that alerts fire when they should and use only metrics that exist.
 //!
-//! Needs `promtool` on the PATH, or its path in `PROMTOOL`; the cases are in `alerts/cases.yaml`.
+//! Needs `promtool` on the PATH, or its path in `PROMTOOL`. The cases are in `alerts/cases.yaml`.
 
 use std::{
     collections::BTreeSet,
@@ -19,7 +19,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(operator().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// All groups of rules, as Prometheus itself reads them.
+/// Returns all alert rule groups in the format of a Prometheus rule file.
 fn rules() -> Value {
     let mut groups = Vec::new();
     for file in ["alerts.yaml", "etcd-alerts.yaml"] {
@@ -37,7 +37,7 @@ fn rules() -> Value {
 fn alerts_fire_when_they_are_to() {
     let promtool = env::var("PROMTOOL").unwrap_or_else(|_| "promtool".to_owned());
     if Command::new(&promtool).arg("--version").output().is_err() {
-        eprintln!("left out: promtool is not installed");
+        eprintln!("skipped: promtool is not installed");
         return;
     }
     let scratch = tempfile::tempdir().expect("a folder");
@@ -53,7 +53,7 @@ fn alerts_fire_when_they_are_to() {
     }
 }
 
-/// Metrics of the operator that a text asks for, without their common start.
+/// Returns the operator metrics that `text` refers to, without their `etcd_operator_` prefix.
 fn asked(text: &str) -> BTreeSet<String> {
     let names = text.split("etcd_operator_").skip(1);
     let is_of_name = |it: char| it.is_ascii_alphanumeric() || it == '_';

@@ -1,4 +1,4 @@
-//! The `operator` program with a closed pipe as its standard output.
+//! Tests the `operator` binary with a closed pipe as its standard output.
 
 use std::process::Command;
 

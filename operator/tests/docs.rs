@@ -1,4 +1,4 @@
-//! Pages lead to where they say, and whoever is told of trouble finds a heading for it.
+//! Tests that documentation links resolve, and that every alert and condition reason has a troubleshooting section.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Pages for users.
+/// Returns the paths of the user-facing Markdown pages.
 fn pages() -> Vec<PathBuf> {
     let of = |folder: &str| fs::read_dir(root().join(folder)).expect("a folder");
     let files = ["docs", "examples"].into_iter().flat_map(of);
@@ -29,12 +29,12 @@ fn pages() -> Vec<PathBuf> {
     pages.chain(tops).collect()
 }
 
-/// Without what is shown as code, where a `#` begins a comment.
+/// Strips fenced code blocks, where `#` starts a comment and not a heading.
 fn prose(page: &str) -> String {
     page.split("\n```").step_by(2).collect::<Vec<_>>().join("\n")
 }
 
-/// How GitHub names a heading in a link.
+/// Returns the anchor that GitHub generates for a heading.
 fn anchor(heading: &str) -> String {
     let kept = heading.to_lowercase().replace(' ', "-");
     kept.chars().filter(|it| it.is_alphanumeric() || "-_".contains(*it)).collect()
@@ -75,7 +75,7 @@ fn quoted(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.chars().all(char::is_alphanumeric))
 }
 
-/// Reasons and alerts, each with the anchor of its heading.
+/// Maps each reason and alert in the troubleshooting guide to its section's anchor.
 fn told() -> BTreeMap<String, String> {
     let page = read(&root().join("docs/troubleshooting.md"));
     let mut told = BTreeMap::new();
@@ -84,7 +84,7 @@ fn told() -> BTreeMap<String, String> {
         let Some(names) = text.trim_start().strip_prefix("Told as ") else { continue };
         for name in quoted(names.split("\n\n").next().unwrap_or_default()) {
             let twice = told.insert(name.to_owned(), anchor(heading));
-            assert_eq!(twice, None, "{name} has one heading");
+            assert_eq!(twice, None, "{name} is listed under two headings");
         }
     }
     told
@@ -114,7 +114,7 @@ fn every_reason_of_a_condition_has_a_heading() {
     let (conditions, _) = conditions.split_once("\n## Events\n").expect("its end");
     let (_, users) = page.split_once("| reason why an EtcdUser").expect("the table");
     let (users, _) = users.split_once("\n## ").expect("its end");
-    // The first table has conditions in its first column, and reasons in its last one.
+    // The first table lists conditions in its first column and reasons in its last.
     let of_conditions = conditions.lines().filter_map(|line| match line.split(" | ").count() {
         3 => line.rsplit(" | ").next(),
         2 => line.split(" | ").next(),
@@ -124,7 +124,7 @@ fn every_reason_of_a_condition_has_a_heading() {
     let told = told();
     let reasons: BTreeSet<&str> = of_conditions.chain(of_users).flat_map(quoted).collect();
     assert!(reasons.len() > 40, "{reasons:?}");
-    // Conditions, and reasons that tell of no trouble.
+    // Condition types, and reasons that do not indicate a problem.
     let fine = [
         ["Degraded", "Ready", "UpToDate", "AllHealthy"],
         ["QuorumHealthy", "Starting", "Valid", "Fresh"],

@@ -1,4 +1,4 @@
-//! Examples are what they say: the operator takes them as they are, and no field of them is left out.
+//! Tests that the example manifests are valid and contain no unknown fields.
 
 use std::{fs, path::PathBuf};
 
@@ -15,7 +15,7 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// All objects, with the name of their file.
+/// Loads every example object, with the name of its file.
 fn objects() -> Vec<(String, Value)> {
     let files = fs::read_dir(root().join("examples")).expect("the folder");
     let mut paths: Vec<PathBuf> = files.map(|file| file.expect("a file").path()).collect();
@@ -32,7 +32,7 @@ fn objects() -> Vec<(String, Value)> {
     objects
 }
 
-/// What of an object its type does not know.
+/// Returns the paths of the fields in `object` that the type `T` does not have.
 fn dropped<T: DeserializeOwned + Serialize>(object: &Value) -> Vec<String> {
     let typed: T = serde_json::from_value(object.clone()).expect("an object of its type");
     missing(object, &serde_json::to_value(typed).expect("JSON"), "")
@@ -62,11 +62,11 @@ fn every_example_is_taken_as_it_is() {
         let dropped = match object["kind"].as_str() {
             Some("EtcdCluster") => {
                 clusters += 1;
-                // With a real key in an example, somebody would make backups that nobody can read.
+                // Examples use a placeholder key. With a real one, users could create backups that they cannot decrypt.
                 let key = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
                 let text = object.to_string().replace("YOUR-PUBLIC-KEY", key);
                 let mut cluster: EtcdCluster = serde_json::from_str(&text).expect("a cluster");
-                // As the API server does.
+                // Set the metadata that the API server would set.
                 cluster.metadata.uid = Some("u".to_owned());
                 cluster.metadata.namespace.get_or_insert_with(|| "default".to_owned());
                 if let Err(refused) = validate(&cluster, "cluster.local") {
@@ -80,9 +80,9 @@ fn every_example_is_taken_as_it_is() {
             Some("Pod") => dropped::<Pod>(&object),
             Some("Secret") => dropped::<Secret>(&object),
             Some("Service") => dropped::<Service>(&object),
-            // Of other projects, and values for a chart.
+            // Skip other projects' resources and Helm values files.
             Some("Issuer" | "Certificate" | "DataStore") | None => continue,
-            Some(other) => panic!("{file}: there is no look at a {other}"),
+            Some(other) => panic!("{file}: this test has no check for kind {other}"),
         };
         assert_eq!(dropped, [""; 0], "{file}");
     }

@@ -1,6 +1,6 @@
-//! What Helm makes of the chart: unless one sets something the objects of the kustomize base, and what one sets is heeded.
+//! Tests the Helm chart: by default it renders the kustomize base, and each value takes effect.
 //!
-//! Needs `helm` on the PATH, or programs that `HELM_BINS` names with commas between them.
+//! Needs `helm` on the PATH, or a comma-separated list of binaries in `HELM_BINS`.
 
 use std::{
     collections::BTreeMap,
@@ -26,12 +26,12 @@ fn helms() -> Vec<String> {
     let runs = |helm: &str| Command::new(helm).arg("version").output().is_ok();
     let found: Vec<String> = named.split(',').filter(|it| runs(it)).map(str::to_owned).collect();
     if found.is_empty() {
-        eprintln!("left out: helm is not installed");
+        eprintln!("skipped: helm is not installed");
     }
     found
 }
 
-/// The objects by kind and name, or what Helm says against the values.
+/// Renders the chart and returns its objects by `kind/name`, or Helm's error output.
 fn rendered(helm: &str, values: &Value) -> Result<BTreeMap<String, Value>, String> {
     let scratch = tempfile::tempdir().expect("a folder");
     let file = scratch.path().join("values.json");
@@ -58,7 +58,7 @@ fn objects(text: &str) -> BTreeMap<String, Value> {
     objects.collect()
 }
 
-/// Without what is empty, which says as much as what is left out.
+/// Removes null and empty fields, which are equivalent to omitted ones.
 fn plain(value: &Value) -> Value {
     let empty = [Value::Null, json!(""), json!([]), json!({})];
     let is_said = |it: &Value| !empty.contains(it);
@@ -81,7 +81,7 @@ fn unless_one_sets_something_it_is_the_base() {
         assert_eq!(chart.keys().collect::<Vec<_>>(), base.keys().collect::<Vec<_>>());
         for (name, mut wanted) in base {
             let mut object = chart[&name].clone();
-            // The chart names its image, and the pods for backups are told of it.
+            // Ignore the image, which the chart sets and also passes to backup pods through `env`.
             let container = "/spec/template/spec/containers/0";
             for object in [&mut object, &mut wanted] {
                 if let Some(container) = object.pointer_mut(container) {
@@ -122,7 +122,11 @@ fn what_platform_teams_set_is_heeded() {
         assert_eq!(pod["spec"]["serviceAccountName"], "account");
         assert_eq!(pod["spec"]["topologySpreadConstraints"], spread);
         let affinity = pod["spec"]["affinity"].as_object().expect("affinity");
-        assert_eq!(affinity.len(), 2, "one's own beside the chart's: {affinity:?}");
+        assert_eq!(
+            affinity.len(),
+            2,
+            "the user's affinity is merged with the chart's: {affinity:?}"
+        );
     }
 }
 

@@ -1,8 +1,7 @@
-//! etcd's own hash of all keys, without asking a member for it.
+//! Computes etcd's `HashKV` from a database file, without a running member (`storage/mvcc/hash.go` in etcd).
 //!
-//! Owns: what `HashKV` counts, and in which order (`storage/mvcc/hash.go` in etcd).
-//! Always holds: the answer is that of a member that has this data and has ended the compaction that it was told.
-//! Memory does not grow with the database, but for one bit for each version below the compacted revision.
+//! Invariants: the result equals that of a member with this data that has finished its scheduled compaction. Memory use
+//! is constant, plus one bit per key version up to the compacted revision.
 
 use std::{
     collections::BTreeMap,
@@ -16,21 +15,21 @@ use crate::{
     rows::{KEY, Revision, Summary, Version},
 };
 
-/// Keys that are in memory at once; of more, some wait for another pass over the file.
+/// Maximum number of keys held in memory. Larger databases need several passes over the file.
 const KEYS: usize = 1 << 20;
 
-/// What a member answers to `HashKV`.
+/// The result of etcd's `HashKV` call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyHash {
-    /// The last revision.
+    /// The latest revision in the database.
     pub revision: i64,
-    /// The revision up to which history is compacted; -1 before the first time.
+    /// The revision up to which history is compacted, or -1 before the first compaction.
     pub compact_revision: i64,
-    /// The hash.
+    /// CRC-32C of the `key` bucket's rows.
     pub hash: u32,
 }
 
-/// The hash over rows that count.
+/// Incremental `HashKV` checksum over rows of the `key` bucket.
 #[derive(Clone, Debug)]
 pub struct KeyHasher(Digest);
 
@@ -43,24 +42,24 @@ impl Default for KeyHasher {
 }
 
 impl KeyHasher {
-    /// Counts a row.
+    /// Adds a row to the hash.
     pub fn add(&mut self, row: &Row) {
         self.0.update(&row.key);
         self.0.update(&row.value);
     }
 
-    /// The hash of all of them.
+    /// Returns the hash of all rows added so far.
     #[must_use]
     pub fn end(&self) -> u32 {
-        // 32 of these 64 bits are its own.
+        // The CRC-32 is in the low half of the 64-bit result.
         self.0.finalize() as u32
     }
 }
 
-/// Hashes all keys of a database.
+/// Computes the `HashKV` result of a database.
 ///
 /// # Errors
-/// See [`Unreadable`].
+/// See [`ReadError`].
 pub async fn hash(database: &Database) -> Result<KeyHash, Unreadable> {
     hash_with(database, KEYS).await
 }
@@ -71,7 +70,7 @@ async fn hash_with(database: &Database, at_once: usize) -> Result<KeyHash, Unrea
     if compacted > 0 {
         kept = Kept::at(database, compacted, i64::MAX, at_once).await?;
         if kept.is_empty {
-            // Where no key is left, etcd counts everything that the compaction has left.
+            // If no live key remains, etcd hashes every row that the compaction left.
             kept = Kept::at(database, compacted, compacted, at_once).await?;
         }
     }
@@ -88,14 +87,14 @@ async fn hash_with(database: &Database, at_once: usize) -> Result<KeyHash, Unrea
     Ok(KeyHash { revision, compact_revision: compacted, hash: hasher.end() })
 }
 
-/// Which versions up to the compacted revision are those that a later one still shows.
+/// Bitmap, by row number, of the versions up to the compacted revision that are still their key's latest version.
 #[derive(Debug, Default)]
 struct Kept {
     bits: Vec<u64>,
     is_empty: bool,
 }
 
-/// A version above the compacted revision: it counts in any case.
+/// Placeholder row number for a version after the compacted revision. Such versions are always hashed.
 const LATER: u64 = u64::MAX;
 
 impl Kept {
@@ -113,7 +112,8 @@ impl Kept {
         self.bits[at] = if to { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
-    /// Looks at keys in the order of a hash of them: in one pass at as many as there is room for.
+    /// Finds the versions up to `compacted` that are current at `revision`. Each pass over the file covers a range of
+    /// key hashes with at most `at_once` keys.
     async fn at(
         database: &Database,
         compacted: i64,
@@ -158,7 +158,7 @@ impl Kept {
     }
 }
 
-/// Two of a billion keys have one such number with a chance of less than one in ten.
+/// Returns a 64-bit hash of a key. Among a billion keys, the chance of any collision is below 10%.
 fn shortened(key: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     key.hash(&mut hasher);

@@ -1,12 +1,10 @@
-//! The file that etcd keeps its data in, and sends as a snapshot.
+//! Reads, hashes and rewrites etcd database files and snapshots without running etcd.
 //!
-//! Owns: reading it from its first page on, writing a whole one, and what can be had of it without an etcd: the hash
-//! that members compute, and the same data as of another revision.
-//! Always holds: a file is read row by row, whatever its size. One that is damaged or cut ends in an error.
-//! Deliberately does not know: where snapshots come from, and what becomes of them.
+//! The format is little-endian bbolt (`page.go`, `meta.go` and `node.go` in bbolt). `pages` has the page layout, `read`
+//! and `write` handle the B+ trees, and `schema` has etcd's buckets and encodings. A *row* is one key-value pair of a
+//! bucket.
 //!
-//! It is bbolt's format (`page.go`, `meta.go`, `node.go` there), as machines with the low byte first write it. [`pages`]
-//! has its layout, [`read`] and [`write`] its trees, [`rows`] what etcd puts into them.
+//! Invariants: files of any size are read row by row. A corrupt or truncated file returns an error.
 
 mod hash;
 mod pages;

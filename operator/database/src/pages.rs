@@ -1,53 +1,49 @@
-//! The layout of a page.
+//! The bbolt page layout: page headers, leaf and branch elements, and the two meta pages.
 //!
-//! Owns: heads, rows, links to other pages, and the two pages at the beginning that lead to all others.
-//! Always holds: nothing is read beyond the bytes of a page, whatever they say.
-//! Deliberately does not know: where pages are, and what rows mean.
+//! Invariant: nothing is read outside a page's bytes, even if its offsets are corrupt.
 
 use bytes::Bytes;
 
-/// Bytes before the elements of a page, and of each element.
+/// Sizes in bytes of the page header and of each element.
 pub(super) const HEAD: usize = 16;
 pub(super) const ELEMENT: usize = 16;
 
-/// Kinds of pages.
+/// Page type flags.
 pub(super) const BRANCH: u16 = 1;
 pub(super) const LEAF: u16 = 2;
 pub(super) const META: u16 = 4;
 
-/// Marks a row whose value is a tree of its own.
+/// Leaf element flag for a value that is a bucket.
 pub(super) const IS_BUCKET: u32 = 1;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
-/// A free list that is not written down: whoever opens the file finds out which pages are free.
+/// Freelist page number meaning that no freelist is stored. bbolt rebuilds it when it opens the file.
 const NO_FREE_LIST: u64 = u64::MAX;
-/// Bytes of what leads to the root, its checksum included.
+/// Size in bytes of a meta record, including its checksum.
 pub(super) const ROOT: usize = 64;
 
-/// Why a file cannot be read.
+/// An error from reading a database file.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
-    /// The folder does not give it.
+    /// The object store failed to read the file.
     #[error("failed to read the database")]
     File(#[from] object_store::Error),
-    /// Its beginning is that of something else.
-    #[error("this is no database of etcd")]
+    /// The file has no valid bbolt meta page.
+    #[error("the file is not an etcd database")]
     Unknown,
-    /// A page is not what it should be.
+    /// The page with this number is corrupt.
     #[error("the database is damaged: page {0} {1}")]
     Page(u64, &'static str),
-    /// A row is not one of etcd's.
-    #[error("the database is damaged: a row in {0} is none of etcd's")]
+    /// A row in this bucket is not in etcd's format.
+    #[error("the database is damaged: bucket {0} has an entry that is not in etcd's format")]
     Row(&'static str),
 }
 
-/// One row.
+/// A key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Its key.
     pub key: Bytes,
-    /// Its value.
     pub value: Bytes,
 }
 
@@ -63,7 +59,7 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     number(bytes, at).map(u64::from_le_bytes)
 }
 
-/// A page of a tree.
+/// A branch or leaf page of a B+ tree.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     number: u64,
@@ -73,7 +69,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// How many pages behind this one belong to it.
+    /// Returns the number of overflow pages that follow the page with this header.
     pub(super) fn overflow(head: &[u8]) -> u64 {
         u32_at(head, 12).map_or(0, u64::from)
     }
@@ -82,12 +78,12 @@ impl Page {
         let damaged = |what| Unreadable::Page(page, what);
         let kind = number(&bytes, 8).map(u16::from_le_bytes);
         let count = number(&bytes, 10).map(u16::from_le_bytes);
-        let (kind, count) = kind.zip(count).ok_or(damaged("is cut"))?;
+        let (kind, count) = kind.zip(count).ok_or(damaged("is truncated"))?;
         if u64_at(&bytes, 0) != Some(page) {
-            return Err(damaged("has another number"));
+            return Err(damaged("has the wrong page number in its header"));
         }
         if kind != BRANCH && kind != LEAF {
-            return Err(damaged("is not one of a tree"));
+            return Err(damaged("is neither a branch nor a leaf page"));
         }
         Ok(Self { number: page, bytes, is_leaf: kind == LEAF, count: count.into() })
     }
@@ -97,7 +93,7 @@ impl Page {
         (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
     }
 
-    /// A row of a leaf, and whether its value is a tree.
+    /// Returns the row at index `at` of a leaf page, and whether its value is a bucket.
     pub(super) fn row(&self, at: usize) -> Result<(Row, bool), Unreadable> {
         let element = HEAD + at * ELEMENT;
         let field = |n: usize| u32_at(&self.bytes, element + 4 * n);
@@ -107,30 +103,30 @@ impl Page {
             let value = self.part(from.checked_add(key.len())?, field(3)?)?;
             Some((Row { key, value }, field(0)? & IS_BUCKET != 0))
         };
-        row().ok_or(Unreadable::Page(self.number, "has a row beyond its end"))
+        row().ok_or(Unreadable::Page(self.number, "has an entry that extends past its end"))
     }
 
-    /// A page below this branch.
+    /// Returns the number of the child page at index `at` of a branch page.
     pub(super) fn link(&self, at: usize) -> Result<u64, Unreadable> {
         let link = u64_at(&self.bytes, HEAD + at * ELEMENT + 8);
-        link.ok_or(Unreadable::Page(self.number, "has a link beyond its end"))
+        link.ok_or(Unreadable::Page(self.number, "has a child pointer past its end"))
     }
 }
 
-/// What the two first pages say; the later one counts.
+/// The content of a bbolt meta page. Of the two in a file, the one with the later transaction is current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Root {
     pub(super) page_size: u32,
-    /// The page with the names of all trees.
+    /// Root page of the tree that lists all buckets.
     pub(super) page: u64,
-    /// Number of pages.
+    /// Total number of pages in the file.
     pub(super) pages: u64,
-    /// The transaction that wrote it.
+    /// ID of the transaction that wrote this meta page.
     pub(super) transaction: u64,
 }
 
 impl Root {
-    /// None where there is none.
+    /// Decodes a meta record. Returns `None` if it is invalid.
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let is_sound = u32_at(bytes, 0)? == MAGIC
             && u32_at(bytes, 4)? == VERSION
@@ -155,7 +151,7 @@ impl Root {
     }
 }
 
-/// FNV-1a, with 64 bits.
+/// Computes the 64-bit FNV-1a hash, which bbolt uses for meta pages.
 fn checksum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)

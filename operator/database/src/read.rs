@@ -1,8 +1,7 @@
-//! Reading the trees of a file, row by row.
+//! Iterates over the buckets and rows of a bbolt file.
 //!
-//! Owns: the way from the first page to each row.
-//! Always holds: rows come in order, each once; a file whose pages lead in circles is an error. In memory are one page
-//! for each level of a tree and some that come next.
+//! Invariants: rows are returned once each, in key order, and a page cycle is an error. Memory holds one page per tree
+//! level, plus the read-ahead.
 
 use std::{collections::VecDeque, ops::Range, sync::Arc};
 
@@ -11,16 +10,17 @@ use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 
 use crate::pages::{HEAD, Page, ROOT, Root, Row, Unreadable, u64_at};
 
-/// Bytes that are read at once, if pages are smaller.
+/// Number of bytes of child pages to fetch in one request. At least one page is always fetched.
 const AHEAD: u64 = 256 << 10;
-/// The largest page that is believed. Rows of 10 MiB are the largest that etcd recommends, and four of them may share one.
+/// Largest page, including overflow, that is not treated as corrupt. etcd recommends values of at most 10 MiB, and four
+/// can share a page.
 const LARGEST: u64 = 256 << 20;
-/// A tree of this many levels has more rows than there are bytes on all disks.
+/// Maximum tree depth. No real file is this deep, so a deeper tree is corrupt.
 const LEVELS: usize = 24;
-/// etcd has ten.
+/// Maximum number of buckets before a file is treated as corrupt. etcd has about ten.
 const BUCKETS: usize = 1000;
 
-/// A file that is read.
+/// An etcd database file in an object store, opened for reading.
 #[derive(Clone, Debug)]
 pub struct Database {
     folder: Arc<dyn ObjectStore>,
@@ -29,25 +29,24 @@ pub struct Database {
     root: Root,
 }
 
-/// A tree in a file.
+/// A top-level bbolt bucket.
 #[derive(Clone, Debug)]
 pub struct Bucket {
-    /// Its name.
     pub name: Bytes,
     page: u64,
-    /// Its only page, if it is so small that it has none of its own.
+    /// The page of an inline bucket, which is stored in the bucket's value.
     inline: Bytes,
 }
 
 impl Database {
-    /// Opens a file. What may be behind its pages, such as a snapshot's checksum, is not looked at.
+    /// Opens a database file. Data after the last page, such as a snapshot's checksum, is ignored.
     ///
     /// # Errors
-    /// See [`Unreadable`].
+    /// See [`ReadError`].
     pub async fn open(folder: &Arc<dyn ObjectStore>, file: &Path) -> Result<Self, Unreadable> {
         let size = folder.head(file).await?.size;
         let mut found: Option<Root> = None;
-        // The second one is at the beginning of the second page, whose size only they know.
+        // The second meta record starts the second page. The page size is stored in the meta records, so try each size.
         let second = (9..=16).map(|power| 1_u64 << power);
         for page in std::iter::once(0).chain(second) {
             let (from, length) = (page + HEAD as u64, ROOT as u64);
@@ -67,25 +66,25 @@ impl Database {
         })
     }
 
-    /// Bytes of a page.
+    /// Returns the page size in bytes.
     #[must_use]
     pub fn page_size(&self) -> u32 {
         self.root.page_size
     }
 
-    /// All trees, by name.
+    /// Returns all buckets, sorted by name.
     ///
     /// # Errors
-    /// See [`Unreadable`].
+    /// See [`ReadError`].
     pub async fn buckets(&self) -> Result<Vec<Bucket>, Unreadable> {
         let mut rows = self.walk(self.page(self.root.page).await?);
         let mut found = Vec::new();
         while let Some((row, is_bucket)) = rows.step().await? {
             let page = u64_at(&row.value, 0).filter(|_| is_bucket);
             let damaged = |what| Unreadable::Page(self.root.page, what);
-            let page = page.ok_or(damaged("has a row among its trees"))?;
+            let page = page.ok_or(damaged("has a root entry that is not a bucket"))?;
             if found.len() == BUCKETS {
-                return Err(damaged("has too many trees"));
+                return Err(damaged("has too many buckets"));
             }
             found.push(Bucket {
                 name: row.key,
@@ -96,10 +95,10 @@ impl Database {
         Ok(found)
     }
 
-    /// The rows of a tree.
+    /// Returns a cursor over the rows of a bucket.
     ///
     /// # Errors
-    /// See [`Unreadable`].
+    /// See [`ReadError`].
     pub async fn rows(&self, bucket: &Bucket) -> Result<Rows<'_>, Unreadable> {
         let page = match bucket.page {
             0 => Page::new(0, bucket.inline.clone())?,
@@ -108,10 +107,10 @@ impl Database {
         Ok(self.walk(page))
     }
 
-    /// The rows of the tree of this name; none where there is no such tree.
+    /// Returns a cursor over the rows of the named bucket. It is empty if the bucket does not exist.
     ///
     /// # Errors
-    /// See [`Unreadable`].
+    /// See [`ReadError`].
     pub async fn rows_of(&self, name: &str) -> Result<Rows<'_>, Unreadable> {
         let buckets = self.buckets().await?;
         match buckets.iter().find(|it| it.name == name.as_bytes()) {
@@ -133,7 +132,7 @@ impl Database {
         let end = page.checked_add(pages).and_then(|it| it.checked_mul(size));
         let is_there = page >= 2 && end.is_some_and(|end| end <= self.size);
         if !is_there {
-            return Err(Unreadable::Page(page, "is not there"));
+            return Err(Unreadable::Page(page, "is out of range"));
         }
         Ok(page * size..(page + pages) * size)
     }
@@ -144,7 +143,7 @@ impl Database {
         self.whole(page, first).await
     }
 
-    /// A page of which the first part is there.
+    /// Parses a page whose first block is `first`, fetching its overflow pages if it has any.
     async fn whole(&self, page: u64, first: Bytes) -> Result<Page, Unreadable> {
         let more = Page::overflow(&first);
         if more == 0 {
@@ -152,13 +151,13 @@ impl Database {
         }
         let range = self.range(page, more + 1)?;
         if range.end - range.start > LARGEST {
-            return Err(Unreadable::Page(page, "is larger than any of etcd's"));
+            return Err(Unreadable::Page(page, "is larger than any valid etcd page"));
         }
         Page::new(page, self.folder.get_range(&self.file, range).await?)
     }
 }
 
-/// Rows, one after the other.
+/// A cursor over the rows of a bucket, in key order.
 #[derive(Debug)]
 pub struct Rows<'a> {
     database: &'a Database,
@@ -169,24 +168,24 @@ pub struct Rows<'a> {
 #[derive(Debug)]
 struct Level {
     page: Page,
-    /// Its next row or link.
+    /// Index of the next row or child pointer in `page`.
     next: usize,
-    /// First parts of the pages that come next.
+    /// The first blocks of the next child pages, read ahead.
     ahead: VecDeque<Bytes>,
 }
 
 impl Rows<'_> {
-    /// The next row, if there is one.
+    /// Returns the next row, or `None` at the end of the bucket.
     ///
     /// # Errors
-    /// See [`Unreadable`].
+    /// See [`ReadError`].
     pub async fn next(&mut self) -> Result<Option<Row>, Unreadable> {
         let step = self.step().await?;
         let Some((row, is_bucket)) = step else {
             return Ok(None);
         };
         if is_bucket {
-            return Err(Unreadable::Page(0, "has a tree within a tree"));
+            return Err(Unreadable::Page(0, "has a nested bucket"));
         }
         Ok(Some(row))
     }
@@ -203,14 +202,17 @@ impl Rows<'_> {
                 let (row, is_bucket) = level.page.row(level.next)?;
                 level.next += 1;
                 if self.last.as_ref().is_some_and(|last| *last >= row.key) {
-                    return Err(Unreadable::Page(0, "leads back to rows before it"));
+                    return Err(Unreadable::Page(0, "has keys out of order"));
                 }
                 self.last = Some(row.key.clone());
                 return Ok(Some((row, is_bucket)));
             } else {
                 let page = level.below(self.database).await?;
                 if depth == LEVELS || page.count == 0 {
-                    return Err(Unreadable::Page(0, "leads nowhere"));
+                    return Err(Unreadable::Page(
+                        0,
+                        "has an empty child page or too many levels below it",
+                    ));
                 }
                 self.levels.push(Level { page, next: 0, ahead: VecDeque::new() });
             }
@@ -219,7 +221,7 @@ impl Rows<'_> {
 }
 
 impl Level {
-    /// The next page below this one.
+    /// Reads the next child page of this branch page.
     async fn below(&mut self, database: &Database) -> Result<Page, Unreadable> {
         if self.ahead.is_empty() {
             let at_once = (AHEAD / u64::from(database.root.page_size)).max(1);
@@ -232,7 +234,7 @@ impl Level {
         let page = self.page.link(self.next)?;
         self.next += 1;
         let first = self.ahead.pop_front();
-        let first = first.ok_or(Unreadable::Page(page, "is not there"))?;
+        let first = first.ok_or(Unreadable::Page(page, "is missing"))?;
         database.whole(page, first).await
     }
 }

@@ -1,9 +1,8 @@
-//! The same data as of another revision.
+//! Rewrites a database for a restore: rolls it back to a revision, replays later writes, and raises the starting
+//! revision.
 //!
-//! Owns: taking a database back to an earlier revision, adding what was written after it, and having it go on at a later
-//! one.
-//! Always holds: the file that is read stays as it is. What is written is whole, and has the checksum that etcd puts
-//! behind a snapshot. It is read twice: where the trees are stands at its beginning.
+//! Invariants: the source is not modified. The output is a complete snapshot with etcd's trailing checksum. The source
+//! is copied twice, because the meta pages come first in the output but are known only at the end.
 
 use std::{collections::BTreeMap, error::Error, sync::Arc};
 
@@ -18,83 +17,87 @@ use crate::{
     rows::{KEY, LEASE, Lease, META, Revision, SCHEDULED_COMPACTION, Summary, Version},
 };
 
-/// Bytes that are in memory for what is written.
+/// Size in bytes of the output buffer, which is also the multipart upload part size.
 const PART: usize = 8 << 20;
-/// Pages are handed on when there are this many bytes of them.
+/// Completed pages are flushed to the output once they reach this many bytes.
 const READY: usize = 1 << 20;
 
-/// How long a lease lives on that had ended when the file was made, and had not at the revision that it is taken back
-/// to. How long it had is not known any more.
+/// TTL in seconds for a lease that existed at the target revision but had expired by the time of the snapshot. Its
+/// original TTL is unknown.
 const ENDED_LEASE: i64 = 60;
-/// So many of those are kept in mind.
+/// Maximum number of leases tracked during a rewrite.
 const ENDED_LEASES: usize = 4 << 20;
 
-/// A revision that is in the past already is raised by this much, as a clock that is wrong must take nothing back.
+/// Amount added to the last revision if `begin_at` is not above it, so that a wrong clock cannot lower the revision.
 const STEP: i64 = 1_000_000_000;
 
-/// What is to be changed.
+/// The changes to make when rewriting a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Edit {
-    /// The last revision that is to be there.
+    /// The last revision to keep. `None` keeps all.
     pub to: Option<i64>,
-    /// The revision at which a cluster with this data begins. Everything up to it is taken for compacted, so whoever has
-    /// watched an earlier cluster is told to read anew.
+    /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
+    /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// The revision up to which history is left out of what came after. What begins anew needs none.
+    /// When replaying later writes, drop superseded versions up to this revision. With `begin_at`, all of them are
+    /// dropped.
     pub compact: Option<i64>,
 }
 
-/// What came after a database.
+/// A change made after the snapshot, to be replayed onto it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Later {
-    /// A row of its keys. They come in their order, without a gap.
+    /// A row of the `key` bucket. Rows must arrive in revision order without gaps.
     Row(Row),
-    /// A lease that rows after this name.
+    /// A lease that subsequent rows refer to.
     Lease(Lease),
 }
 
-/// All that came after a database, as often as it is asked for. What the database has already is passed by.
+/// Opens a stream of the changes made after a snapshot. It is called once per pass. Revisions that the snapshot already
+/// has are skipped.
 pub type AllLater<'a> =
     dyn Fn() -> BoxStream<'static, Result<Later, Box<dyn Error + Send + Sync>>> + Send + Sync + 'a;
 
-/// Why the file is not there.
+/// An error from rewriting a database.
 #[derive(Debug, thiserror::Error)]
 pub enum RewriteFailed {
-    /// See [`Unreadable`].
+    /// The source database cannot be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// It has no such revision.
-    #[error("revision {wanted} is not in it: it has those from {first} to {last}")]
+    /// The target revision is outside the available history.
+    #[error("revision {wanted} is not available: the backup has revisions {first} to {last}")]
     NotThere {
-        /// The one that was asked for.
+        /// The requested revision.
         wanted: i64,
-        /// The first that can be had.
+        /// The oldest available revision.
         first: i64,
-        /// The last one.
+        /// The newest available revision.
         last: i64,
     },
-    /// More leases have ended since than can be looked after.
-    #[error("more than {ENDED_LEASES} leases have ended since revision {0}: choose a later one")]
+    /// Too many leases would have to be recreated for this target revision.
+    #[error(
+        "more than {ENDED_LEASES} leases have ended since revision {0}: choose a later revision"
+    )]
     Leases(i64),
-    /// What came after it cannot be had.
-    #[error("failed to read what was written after it")]
+    /// The changes to replay cannot be read.
+    #[error("failed to read the writes made after the backup")]
     Later(#[source] Box<dyn Error + Send + Sync>),
-    /// The folder does not take it.
+    /// The object store failed to write the output.
     #[error("failed to write the database")]
     Write(#[source] object_store::Error),
 }
 
-/// A file that was written.
+/// The result of a successful rewrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// The revision at which a cluster with it begins.
+    /// The revision at which a cluster restored from the file starts.
     pub revision: i64,
 }
 
-/// Writes a changed copy of a database.
+/// Writes a modified copy of a database to `file`.
 ///
 /// # Errors
-/// See [`RewriteFailed`].
+/// See [`RewriteError`].
 pub async fn rewrite(
     from: &Database,
     edit: Edit,
@@ -104,10 +107,10 @@ pub async fn rewrite(
     rewrite_with(from, None, edit, folder, file).await
 }
 
-/// The same, with what was written after it.
+/// Like [`rewrite`], but also replays the changes in `later`.
 ///
 /// # Errors
-/// See [`RewriteFailed`].
+/// See [`RewriteError`].
 pub async fn rewrite_with<'a>(
     from: &'a Database,
     later: Option<&'a AllLater<'a>>,
@@ -117,7 +120,7 @@ pub async fn rewrite_with<'a>(
 ) -> Result<Written, RewriteFailed> {
     let compacted = Summary::read(from).await?.compacted;
     let mut copy = Copy { from, later, edit, compacted, living: None };
-    // Of hours of writes, most are overwritten: as a whole they may be larger than any quota.
+    // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
     let compact = edit.begin_at.map(|_| i64::MAX).or(edit.compact);
     if let Some(to) = compact.filter(|_| later.is_some()) {
         copy.living = Some((to, copy.living(to).await?));
@@ -135,7 +138,7 @@ pub async fn rewrite_with<'a>(
         output.put(checksum.into()).await
     };
     if let Err(failed) = copied.await {
-        // Whoever has failed once may fail again, and the first reason counts.
+        // The abort may fail too. Report the original error.
         let _ = output.writer.abort().await;
         return Err(failed);
     }
@@ -161,7 +164,7 @@ impl Output {
     }
 }
 
-/// Pages on their way, or only counted.
+/// Writes rows to pages and flushes them to the output. Without an output, it only computes the layout.
 struct Pages<'a> {
     writer: Writer,
     output: Option<&'a mut Output>,
@@ -184,7 +187,8 @@ impl Pages<'_> {
         }
     }
 
-    /// A tree with more rows. Where there is one of that key, the other one says whether it takes its place.
+    /// Writes `rows` merged with `more` in key order. For a duplicate key, the flag in `more` says whether its row
+    /// wins.
     async fn merge(
         &mut self,
         mut rows: Rows<'_>,
@@ -210,12 +214,12 @@ struct Copy<'a> {
     later: Option<&'a AllLater<'a>>,
     edit: Edit,
     compacted: i64,
-    /// Which versions up to a revision are copied; all, where this is not known.
+    /// A compaction revision and the versions up to it that are kept. `None` keeps all versions.
     living: Option<(i64, Living)>,
 }
 
-/// The last version of each key, by a digest of the key. etcd has every key in memory too. Whether a deletion at the very
-/// revision is kept differs between its releases: so both are there, and it decides.
+/// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. etcd releases
+/// differ on keeping a tombstone at exactly the compaction revision, so both it and the version before it are kept.
 type Living = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn digest(version: &Version) -> [u8; 16] {
@@ -225,7 +229,7 @@ fn digest(version: &Version) -> [u8; 16] {
 }
 
 impl Copy<'_> {
-    /// What is left of history once it is compacted up to a revision.
+    /// Returns the versions that survive a compaction at revision `compacted`.
     async fn living(&self, compacted: i64) -> Result<Living, RewriteFailed> {
         let to = self.edit.to.unwrap_or(i64::MAX).min(compacted);
         let mut living = Living::new();
@@ -273,7 +277,7 @@ impl Copy<'_> {
         Ok(last.is_some_and(|(last, deleted)| *last == at || *deleted == Some(at)))
     }
 
-    /// Copies all trees; the beginning of the file is known at the end.
+    /// Copies all buckets, and returns the meta pages that belong at the start of the file.
     async fn pass(&self, output: Option<&mut Output>) -> Result<(Bytes, Written), RewriteFailed> {
         let mut pages = Pages { writer: Writer::new(self.from.page_size()), output };
         let (revision, mut leases) = self.keys(&mut pages).await?;
@@ -308,7 +312,7 @@ impl Copy<'_> {
         Ok((head, Written { revision }))
     }
 
-    /// Copies versions of keys. The result is the last revision, and leases that have to be there.
+    /// Copies the `key` bucket. Returns the last revision and the leases that the copied keys need.
     async fn keys(&self, pages: &mut Pages<'_>) -> Result<(i64, Leases), RewriteFailed> {
         let (mut last, mut leases) = (self.compacted.max(1), Leases::new());
         let mut rows = self.from.rows_of(KEY).await?;
@@ -346,7 +350,7 @@ impl Copy<'_> {
         Ok((last, leases))
     }
 
-    /// Adds what came after the last revision of the database. The result is the last one then.
+    /// Appends the replayed writes after revision `after`, and returns the new last revision.
     async fn add(
         &self,
         later: &AllLater<'_>,
@@ -393,11 +397,11 @@ impl Copy<'_> {
     }
 }
 
-/// Leases by their ID as a number without a sign, in which order rows stand, and the seconds that were granted where that
-/// is known.
+/// The granted TTL in seconds, if known, by lease ID. IDs are unsigned so that they sort like the `lease` bucket's
+/// keys.
 type Leases = BTreeMap<u64, Option<i64>>;
 
-/// Has the lease that a version names, if it names one.
+/// Records that the output needs the lease `id`, unless it is 0.
 fn name(leases: &mut Leases, id: i64, to: i64) -> Result<(), RewriteFailed> {
     if leases.len() == ENDED_LEASES {
         return Err(RewriteFailed::Leases(to));

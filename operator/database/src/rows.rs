@@ -1,50 +1,49 @@
-//! What etcd puts into its database.
+//! etcd's bucket names and row encodings (`storage/mvcc/revision.go` and `storage/schema` in etcd).
 //!
-//! Owns: names of trees, and the form of their rows (`storage/mvcc/revision.go` and `storage/schema` in etcd).
-//! Always holds: a row that is none of etcd's is an error, never a guess.
+//! Invariant: a row that is not in etcd's format is an error.
 
 use bytes::Bytes;
 use prost::Message as _;
 
 use crate::{Database, Row, Unreadable};
 
-/// Versions of keys, by revision.
+/// Name of the bucket that stores key versions by revision.
 pub const KEY: &str = "key";
-/// What etcd remembers of itself.
+/// Name of the bucket that stores etcd's metadata, such as the compaction revisions.
 pub const META: &str = "meta";
-/// Leases, by ID.
+/// Name of the bucket that stores leases by ID.
 pub const LEASE: &str = "lease";
-/// Whether users are asked who they are.
+/// Name of the bucket that stores the authentication settings.
 pub const AUTH: &str = "auth";
 
-/// In `meta`: up to which revision history is to be deleted, and is deleted.
+/// Key in the `meta` bucket for the revision of the last scheduled compaction.
 pub const SCHEDULED_COMPACTION: &str = "scheduledCompactRev";
-/// See [`SCHEDULED_COMPACTION`].
+/// Key in the `meta` bucket for the revision of the last finished compaction.
 pub const FINISHED_COMPACTION: &str = "finishedCompactRev";
-/// What members know of their cluster.
+/// Name of the bucket that stores cluster-wide settings.
 pub const CLUSTER: &str = "cluster";
-/// In `cluster`: the least minor release of its members.
+/// Key in the `cluster` bucket for the cluster version, which is the lowest minor release among the members.
 pub const CLUSTER_VERSION: &str = "clusterVersion";
 
-/// In `auth`.
+/// Key in the `auth` bucket for whether authentication is enabled.
 pub const AUTH_ENABLED: &str = "authEnabled";
 
-/// The key of a version: when it was written, and whether that was a deletion.
+/// The key of a row in the `key` bucket: an MVCC revision and a tombstone marker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Revision {
     /// The revision of the transaction.
     pub main: i64,
-    /// Its place in that.
+    /// The index of the write within its transaction.
     pub sub: i64,
     /// Whether the key was deleted.
     pub is_deletion: bool,
 }
 
 impl Revision {
-    /// A revision of a row in `key`.
+    /// Decodes the key of a row in the `key` bucket.
     ///
     /// # Errors
-    /// When there is none.
+    /// Fails if the bytes are not an encoded revision.
     pub fn read(key: &[u8]) -> Result<Self, Unreadable> {
         let read = || {
             let number = |from| Some(i64::from_be_bytes(key.get(from..from + 8)?.try_into().ok()?));
@@ -59,7 +58,7 @@ impl Revision {
         read().ok_or(Unreadable::Row(KEY))
     }
 
-    /// As the key of a row.
+    /// Encodes the revision as a key of the `key` bucket.
     #[must_use]
     pub fn write(&self) -> Bytes {
         let (main, sub) = (self.main.to_be_bytes(), self.sub.to_be_bytes());
@@ -68,7 +67,7 @@ impl Revision {
     }
 }
 
-/// The parts of a version that matter here; the others are passed by.
+/// The key and lease of an `mvccpb.KeyValue`. Decoding skips the other fields.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Version {
     #[prost(bytes = "bytes", tag = "1")]
@@ -83,40 +82,38 @@ impl Version {
     }
 }
 
-/// A key with its value, as etcd keeps it and tells clients of it.
+/// etcd's `mvccpb.KeyValue`: one version of a key, as stored and as sent to clients.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct KeyValue {
-    /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The revision at which the key was created last.
+    /// The revision at which the key was last created.
     #[prost(int64, tag = "2")]
     pub create_revision: i64,
-    /// The revision of this version.
+    /// The revision at which this version was written.
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
-    /// How many versions there were since the key was created.
+    /// The number of writes to the key since it was created.
     #[prost(int64, tag = "4")]
     pub version: i64,
-    /// The value.
     #[prost(bytes = "bytes", tag = "5")]
     pub value: Bytes,
-    /// The lease with whose end the key ends, or 0.
+    /// ID of the lease that the key is attached to, or 0.
     #[prost(int64, tag = "6")]
     pub lease: i64,
 }
 
-/// What a client is told of one write.
+/// A put or delete, as delivered by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
     /// Whether the key was deleted.
     pub is_deletion: bool,
-    /// What was written.
+    /// The key and its new value.
     pub kv: KeyValue,
 }
 
 impl Write {
-    /// The row that etcd has made of it, as the write of this number within its revision.
+    /// Returns the row that etcd stores for this write, where `sub` is its index within the revision.
     #[must_use]
     pub fn row(&self, sub: i64) -> Row {
         let is_deletion = self.is_deletion;
@@ -129,44 +126,43 @@ impl Write {
     }
 }
 
-/// A lease.
+/// A lease as stored in the `lease` bucket (etcd's `leasepb.Lease`).
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Lease {
-    /// Its ID.
     #[prost(int64, tag = "1")]
     pub id: i64,
-    /// The seconds that were granted.
+    /// The granted TTL in seconds.
     #[prost(int64, tag = "2")]
     pub granted: i64,
-    /// The seconds that it had left when that was last written down.
+    /// The remaining TTL in seconds at the last checkpoint.
     #[prost(int64, tag = "3")]
     pub left: i64,
 }
 
 impl Lease {
-    /// As a row.
+    /// Encodes the lease as a row of the `lease` bucket.
     #[must_use]
     pub fn write(&self) -> Row {
         Row { key: self.id.to_be_bytes().to_vec().into(), value: self.encode_to_vec().into() }
     }
 }
 
-/// What a database says of itself.
+/// Metadata of a database: its compaction revision, auth setting and cluster version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// The revision up to which history is deleted, or about to be; -1 before the first compaction.
+    /// The revision of the last scheduled or finished compaction, or -1 if there was none.
     pub compacted: i64,
-    /// Whether users are asked who they are.
+    /// Whether etcd authentication is enabled.
     pub authentication: bool,
-    /// The minor release of the cluster, as `3.6.0`, once its members had agreed on one.
+    /// The cluster version, such as `3.6.0`. `None` until the members have agreed on one.
     pub version: Option<String>,
 }
 
 impl Summary {
-    /// Reads it.
+    /// Reads the metadata from a database.
     ///
     /// # Errors
-    /// See [`Unreadable`].
+    /// See [`ReadError`].
     pub async fn read(database: &Database) -> Result<Self, Unreadable> {
         let mut found = Self { compacted: -1, authentication: false, version: None };
         let mut rows = database.rows_of(META).await?;

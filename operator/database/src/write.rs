@@ -1,10 +1,7 @@
-//! Writing a whole file, from its rows.
+//! Builds a bbolt file from sorted rows.
 //!
-//! Owns: which row goes onto which page.
-//! Always holds: pages come in the order in which they stand in the file; what leads to them is known once all rows are
-//! there, so the beginning of the file comes last. The same rows give the same bytes. A page that leads to others leads
-//! to two at least: etcd panics when it empties the only one below another.
-//! Deliberately does not know: where the bytes go, and what rows mean.
+//! Invariants: pages are produced in file order, except for the two meta pages, which are known last. The same rows
+//! give the same bytes. Every branch page has at least two children, because etcd panics when it empties an only child.
 
 use std::collections::BTreeMap;
 
@@ -12,18 +9,18 @@ use bytes::Bytes;
 
 use crate::pages::{BRANCH, ELEMENT, HEAD, IS_BUCKET, LEAF, META, Root};
 
-/// Bytes of a page, unless a file that is there already has others.
+/// The page size in bytes for new files.
 pub const PAGE: u32 = 4096;
-/// So many pages are below another one, or more.
+/// Minimum number of children of a branch page.
 const FEWEST: usize = 2;
 
-/// Puts rows onto pages.
+/// Packs sorted rows into bbolt pages.
 #[derive(Debug)]
 pub struct Writer {
     page_size: usize,
-    /// Number of the next page.
+    /// Number of the next page to write.
     next: u64,
-    /// From the leaves up to the root: what is not on a page yet.
+    /// The unfinished node at each tree level, from the leaves to the root.
     levels: Vec<Node>,
     buckets: BTreeMap<Bytes, u64>,
     ready: Vec<u8>,
@@ -45,7 +42,7 @@ struct Item {
 enum What {
     Row(Bytes),
     Bucket(u64),
-    /// A page below.
+    /// The page number of a child of a branch page.
     Page(u64),
 }
 
@@ -61,7 +58,7 @@ impl Item {
 }
 
 impl Writer {
-    /// Begins a file with pages of this size.
+    /// Creates a writer for a file with this page size.
     #[must_use]
     pub fn new(page_size: u32) -> Self {
         Self {
@@ -73,30 +70,30 @@ impl Writer {
         }
     }
 
-    /// Adds a row to the tree that is being written. Its key is above that of the row before it.
+    /// Adds a row to the current bucket. Keys must be in ascending order.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         let (key, what) = (key.into(), What::Row(value.into()));
         self.push(0, Item { key, what });
     }
 
-    /// Ends the tree, whose name this is. The next row begins another one.
+    /// Finishes the current bucket and gives it `name`. The next row starts a new bucket.
     pub fn end_bucket(&mut self, name: impl Into<Bytes>) {
         let root = self.end_tree();
         self.buckets.insert(name.into(), root);
     }
 
-    /// The pages that are complete since this was asked for last.
+    /// Removes and returns the pages completed since the last call.
     pub fn take(&mut self) -> Bytes {
         std::mem::take(&mut self.ready).into()
     }
 
-    /// How many bytes those have.
+    /// Returns the size in bytes of the completed pages that have not been taken yet.
     #[must_use]
     pub fn ready(&self) -> usize {
         self.ready.len()
     }
 
-    /// The last pages, and the beginning of the file, which stands before all pages.
+    /// Returns the remaining pages, and the two meta pages that go at the start of the file.
     #[must_use]
     pub fn finish(mut self) -> (Bytes, Bytes) {
         for (key, page) in std::mem::take(&mut self.buckets) {
@@ -124,13 +121,14 @@ impl Writer {
         self.add(level, item);
     }
 
-    /// Makes room for the next item of a level. Above the leaves, the last one comes along: the next may stay alone.
+    /// Writes out the full node at `level`. A branch node moves its last item to the next node, so that node cannot end
+    /// up with only one child.
     fn end_full_page(&mut self, level: usize) {
         if level == 0 {
             return self.end_page(level);
         }
         let node = &mut self.levels[level];
-        // Keys may be so long that a page has no room for three. It takes as many pages as it needs then.
+        // With long keys, three items may not fit in one page. The node then uses overflow pages.
         if node.items.len() > FEWEST
             && let Some(last) = node.items.pop()
         {
@@ -146,7 +144,7 @@ impl Writer {
         node.items.push(item);
     }
 
-    /// Ends the page of a level, and tells the level above.
+    /// Writes the node at `level` as a page, and adds a pointer to it to the level above.
     fn end_page(&mut self, level: usize) {
         let node = std::mem::take(&mut self.levels[level]);
         let key = node.items.first().map(|it| it.key.clone());
@@ -155,7 +153,7 @@ impl Writer {
         self.push(level + 1, Item { key, what });
     }
 
-    /// The root of the tree.
+    /// Writes the remaining nodes of the current tree and returns its root page number.
     fn end_tree(&mut self) -> u64 {
         let mut level = 0;
         while level + 1 < self.levels.len() {
@@ -171,7 +169,7 @@ impl Writer {
         let mut content = Vec::with_capacity(node.bytes);
         let mut data = node.items.len() * ELEMENT;
         for (at, item) in node.items.iter().enumerate() {
-            // Counted from the element itself.
+            // The offset is relative to the element's own position.
             let (place, key) = (narrow(data - at * ELEMENT), narrow(item.key.len()));
             let fields = match &item.what {
                 What::Row(value) => [0, place, key, narrow(value.len())],
@@ -197,13 +195,14 @@ impl Writer {
         page
     }
 
-    /// How many pages it takes.
+    /// Appends a page and returns the number of pages that it occupies, including overflow.
     fn write_page(&mut self, page: u64, kind: u16, count: usize, content: &[u8]) -> u64 {
         let pages = (HEAD + content.len()).div_ceil(self.page_size);
         let begin = self.ready.len();
         self.ready.extend_from_slice(&page.to_le_bytes());
         self.ready.extend_from_slice(&kind.to_le_bytes());
-        // The smallest element has 16 bytes, and no page more than 64 KiB, unless it has few.
+        // The count fits in 16 bits: an element has at least 16 bytes, and only a page with few elements exceeds 64
+        // KiB.
         self.ready.extend_from_slice(&(count as u16).to_le_bytes());
         self.ready.extend_from_slice(&narrow(pages - 1).to_le_bytes());
         self.ready.extend_from_slice(content);
@@ -213,5 +212,5 @@ impl Writer {
 }
 
 fn narrow(length: usize) -> u32 {
-    u32::try_from(length).expect("no row and no page of etcd's has four gigabytes")
+    u32::try_from(length).expect("etcd rows and pages are smaller than 4 GiB")
 }

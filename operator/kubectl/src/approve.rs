@@ -1,8 +1,7 @@
-//! The user's approval, where the operator waits for one.
+//! The `approve` command: lists pending approvals and sets the annotation for one of them.
 //!
-//! Owns: finding the commands that the conditions have ready, and giving the word in their place.
-//! Always holds: only what a condition offers right now is written, so nothing is approved that the user has not been
-//! told the price of.
+//! Invariant: only an approval that the status currently requests is written, so the status has always explained its
+//! consequences.
 
 use std::fmt::Write;
 
@@ -19,19 +18,19 @@ use crate::{
 /// Approvals that cannot lose writes. All others need confirmation.
 const LOSSLESS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
-/// A word that the operator waits for.
+/// An approval that the operator is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
-    /// What is typed, such as `recover-quorum`: the annotation without its domain.
+    /// The approval's name on the command line, such as `recover-quorum`: the annotation key without its prefix.
     pub word: String,
-    /// What the condition says of it.
+    /// The condition message that explains the approval.
     pub says: String,
     annotation: String,
-    /// `None` stands for the current time.
+    /// The annotation value to set. `None` means the current time.
     value: Option<String>,
 }
 
-/// The approvals that the operator waits for.
+/// Returns the approvals that the operator is waiting for.
 #[must_use]
 pub fn offers(status: &EtcdClusterStatus) -> Vec<Offer> {
     if status.pending_approvals.is_empty() {
@@ -52,7 +51,7 @@ pub fn offers(status: &EtcdClusterStatus) -> Vec<Offer> {
     status.pending_approvals.iter().map(offer).collect()
 }
 
-/// The fallback for an operator or a CRD without `status.pendingApprovals`: the commands in the conditions' messages.
+/// Parses approvals from the commands in condition messages, for an operator or CRD without `status.pendingApprovals`.
 fn offers_in_messages(status: &EtcdClusterStatus) -> Vec<Offer> {
     let mut offers: Vec<Offer> = Vec::new();
     for condition in &status.conditions {
@@ -71,7 +70,7 @@ fn offer(command: &str, says: &str) -> Option<Offer> {
     let (_, written) = rest.split_once("--overwrite ")?;
     let (annotation, value) = written.trim().split_once('=')?;
     let (_, word) = annotation.split_once('/')?;
-    // A value with a part that the user has to fill in is for his hands.
+    // Skip values with an upper-case placeholder, which the user must fill in manually.
     let is_whole = !value
         .split(['/', ','])
         .any(|it| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase()));
@@ -91,12 +90,12 @@ pub async fn approve(session: &Session, name: &str, word: Option<&str>) -> Resul
     approve_with_confirmation(session, name, word, |_| true, |_| {}).await
 }
 
-/// Writes an approval, or lists the approvals that the operator waits for. Calls `is_sure` before one that can lose
-/// writes. For a restore, also waits for the operator's verdict.
+/// Writes an approval, or lists the pending approvals if `word` is `None`. Calls `is_sure` before an approval that can
+/// lose writes. For a restore, also waits until the operator accepts or rejects it.
 ///
 /// # Errors
-/// When the operator does not wait for the approval, the user does not confirm, the annotation cannot be written, or
-/// the operator does not accept a restore.
+/// Fails if the approval is not pending, the user does not confirm, the annotation cannot be written, or the operator
+/// does not accept a restore.
 pub async fn approve_with_confirmation(
     session: &Session,
     name: &str,
@@ -109,7 +108,7 @@ pub async fn approve_with_confirmation(
     let Some(word) = word else { return Ok(listed(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == word) else {
         let listed = listed(session, name, &offers);
-        return Err(Failed::Refused(format!("{name} does not wait for {word}: {listed}")));
+        return Err(Failed::Refused(format!("{name} has no pending approval {word}: {listed}")));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let question = format!("{details}\nApproving {word} for {name} in {namespace} can lose writes");
@@ -125,7 +124,7 @@ pub async fn approve_with_confirmation(
         session.annotate(name, &offer.annotation, Some(value)).await?;
     }
     let status = session.command("status", name);
-    Ok(format!("{word} is approved for {name}. {status} says how it goes on\n"))
+    Ok(format!("{word} is approved for {name}. Run {status} to follow the progress\n"))
 }
 
 fn listed(session: &Session, name: &str, offers: &[Offer]) -> String {

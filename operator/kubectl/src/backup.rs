@@ -1,6 +1,4 @@
-//! A backup at once.
-//!
-//! Owns: asking for one, and following it until it is in the store or given up.
+//! The `backup` command: creates an on-demand EtcdBackup and waits until it completes or fails.
 
 use std::{io::Write, pin::pin};
 
@@ -21,15 +19,16 @@ use serde_json::json;
 
 use crate::{Failed, Session, asking, here};
 
-/// Asks for a backup of a cluster, where its backups are stored, and waits for it.
+/// Creates an EtcdBackup in the cluster's configured backup store and waits for it to finish.
 ///
 /// # Errors
-/// When it cannot be asked for, or fails.
+/// Fails if the EtcdBackup cannot be created or the backup fails.
 pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Result<(), Failed> {
     let cluster = session.cluster(name).await?;
     if cluster.spec.backup.is_none() {
         return Err(Failed::Refused(format!(
-            "{name} has no place for backups: set spec.backup.store (`kubectl explain etcdcluster.spec.backup.store`)"
+            "{name} has no backup store: set spec.backup.store (`kubectl explain \
+             etcdcluster.spec.backup.store`)"
         )));
     }
     let backups = session.api::<EtcdBackup>();
@@ -44,7 +43,7 @@ pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Resu
     let made = backups.create(&PostParams::default(), &wanted).await;
     let made = made.map_err(asking("create an EtcdBackup"))?.name_any();
     let mut print = |text: &str| writeln!(out, "{text}").map_err(here("print"));
-    print(&format!("EtcdBackup {made} is created, and goes on if you do not wait for it"))?;
+    print(&format!("created EtcdBackup {made}; the backup continues even if you stop waiting"))?;
     let status = follow(backups, &made, &mut print).await?;
     if status.phase == BackupPhase::Failed {
         let why = status.message.unwrap_or_default();
@@ -55,20 +54,20 @@ pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Resu
     print(&format!("{made} has every write up to revision {revision}: {location}"))
 }
 
-/// Tells each message once, and ends with the backup.
+/// Watches the EtcdBackup until it finishes, passing each new status message to `tell`.
 async fn follow(
     backups: Api<EtcdBackup>,
     name: &str,
     tell: &mut impl FnMut(&str) -> Result<(), Failed>,
 ) -> Result<EtcdBackupStatus, Failed> {
-    // A connection that breaks is made anew, and the backup goes on meanwhile.
+    // The watch reconnects after a dropped connection. The backup is unaffected.
     let mut changes = pin!(watch_object(backups, name).default_backoff());
     let mut told = None;
     loop {
         let change = match changes.next().await {
             Some(Err(failure)) if !is_refusal(&failure) => continue,
             change => change.transpose().map_err(|failure| {
-                Failed::Refused(format!("failed to follow EtcdBackup {name}: {}", chain(&failure)))
+                Failed::Refused(format!("failed to watch EtcdBackup {name}: {}", chain(&failure)))
             })?,
         };
         let Some(Some(backup)) = change else {
@@ -85,7 +84,7 @@ async fn follow(
     }
 }
 
-/// Whether trying again cannot help.
+/// Whether a watch error is permanent, so that retrying cannot help.
 pub(crate) fn is_refusal(failure: &watcher::Error) -> bool {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match failure {

@@ -1,7 +1,6 @@
-//! The way to the API server, as kubectl finds it.
+//! Connects to the API server, choosing the kubeconfig and the proxy as kubectl does.
 //!
-//! Owns: which kubeconfig counts, and through which proxy the API server is reached.
-//! Always holds: what kubectl reads past is read past here.
+//! Invariant: any configuration problem that kubectl ignores is ignored here too.
 
 mod fallback;
 mod proxy;
@@ -25,14 +24,14 @@ use tower::{BoxError, util::MapFutureLayer};
 
 use crate::{Failed, Session, forward::Forward};
 
-/// What was typed of the way.
+/// Connection options from the command line.
 #[derive(Clone, Debug, Default)]
 pub struct Place {
-    /// Namespace; that of the context when left out.
+    /// The namespace. Defaults to the context's namespace.
     pub namespace: Option<String>,
-    /// Context of the kubeconfig.
+    /// The kubeconfig context to use.
     pub context: Option<String>,
-    /// The kubeconfig.
+    /// Path of the kubeconfig file.
     pub kubeconfig: Option<PathBuf>,
     /// DNS domain of the Kubernetes cluster.
     pub cluster_domain: String,
@@ -48,10 +47,10 @@ pub struct Place {
 #[error("the API server did not respond within {0:?}; check it, or raise --request-timeout")]
 struct RequestTimedOut(Duration);
 
-/// Connects as the user of the kubeconfig, or of the pod that this runs in.
+/// Connects with the kubeconfig's credentials, or with the pod's service account if there is no kubeconfig.
 ///
 /// # Errors
-/// When there is neither, or it cannot be read.
+/// Fails if neither is available or readable.
 pub async fn connect(mut place: Place) -> Result<Session, Failed> {
     // kubectl treats an empty value as unset.
     for value in [&mut place.namespace, &mut place.context, &mut place.impersonate] {
@@ -139,7 +138,8 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
     Ok(())
 }
 
-/// The file that was named; else those of KUBECONFIG that are there, or the one at home. None where there is none.
+/// Loads the named kubeconfig, or else merges the existing files in `KUBECONFIG`, or else loads `~/.kube/config`.
+/// Returns `None` if no file exists.
 fn kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
     if let Some(file) = named {
         return read_kubeconfig(file).map(Some);
@@ -169,7 +169,7 @@ fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
     Ok(read)
 }
 
-/// The named or current context, and its cluster.
+/// Returns the named or current context, and its cluster.
 fn selected<'a>(read: &'a Kubeconfig, context: Option<&str>) -> Option<(&'a Context, &'a Cluster)> {
     let context = context.or(read.current_context.as_deref())?;
     let context = read.contexts.iter().find(|it| it.name == context)?.context.as_ref()?;

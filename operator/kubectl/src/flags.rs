@@ -1,6 +1,4 @@
-//! What can be typed after `kubectl etcd`.
-//!
-//! Owns: commands, flags and their help.
+//! Commands, flags and help text of `kubectl etcd`.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -11,24 +9,24 @@ use operator::identity::DEFAULT_DOMAIN;
 
 const EXAMPLES: &str = "\
 Examples:
-  kubectl etcd status -A                                   all clusters, sick ones first
-  kubectl etcd status demo                                 what is wrong with one, and what to do
-  kubectl etcd shell demo -- etcdctl get / --prefix        etcdctl from your own machine
-  kubectl etcd approve demo                                what needs your approval
-  kubectl etcd report demo                                 one file for whoever helps you";
+  kubectl etcd status -A                                   list all clusters, unhealthy ones first
+  kubectl etcd status demo                                 show a cluster's problems and next steps
+  kubectl etcd shell demo -- etcdctl get / --prefix        run etcdctl from your machine
+  kubectl etcd approve demo                                list pending approvals
+  kubectl etcd report demo                                 write a diagnostic report";
 
-/// How something is printed for programs.
+/// Machine-readable output format.
 #[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum Output {
     Json,
 }
 
-/// `etcdcluster/demo` is `demo`, as for kubectl.
+/// Parses a cluster name, accepting both `demo` and `etcdcluster/demo` as kubectl does.
 fn bare_name(typed: &str) -> Result<String, String> {
     match typed.split_once('/') {
         None => Ok(typed.to_owned()),
         Some((kind, name)) if kind.to_lowercase().starts_with("etcd") => Ok(name.to_owned()),
-        Some((kind, _)) => Err(format!("{kind} is no EtcdCluster")),
+        Some((kind, _)) => Err(format!("{kind} is not an EtcdCluster")),
     }
 }
 
@@ -56,9 +54,9 @@ fn impersonate_in_shell() -> Arg {
         .help("Kubernetes user to impersonate")
 }
 
-/// Etcd clusters on Kubernetes: what is wrong with them, and what to do.
+/// Inspect and manage etcd clusters on Kubernetes.
 ///
-/// It does what you may do yourself with kubectl, and nothing else.
+/// The plugin uses your kubeconfig and needs no permissions beyond your own.
 #[derive(Parser)]
 #[command(name = "kubectl-etcd", bin_name = "kubectl etcd", version, after_help = EXAMPLES)]
 pub(crate) struct Cli {
@@ -70,16 +68,16 @@ pub(crate) struct Cli {
 
 #[derive(Args)]
 pub(crate) struct Place {
-    /// Namespace of the cluster; that of the kubeconfig's context when left out.
+    /// Namespace of the cluster. Defaults to the namespace of the kubeconfig context.
     #[arg(long, short, global = true)]
     pub(crate) namespace: Option<String>,
-    /// Context of the kubeconfig.
+    /// The kubeconfig context to use.
     #[arg(long, global = true)]
     pub(crate) context: Option<String>,
-    /// The kubeconfig; KUBECONFIG or ~/.kube/config when left out.
+    /// Path of the kubeconfig file. Defaults to KUBECONFIG or ~/.kube/config.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// Kubernetes user to impersonate. After `shell`, write --kube-as.
+    /// Kubernetes user to impersonate. With the `shell` command, use --kube-as instead.
     #[arg(long = "as", global = true, value_name = "USER")]
     pub(crate) impersonate: Option<String>,
     /// Kubernetes group to impersonate; can be repeated.
@@ -109,52 +107,55 @@ impl From<Place> for connect::Place {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// What is wrong, what is being done about it, and what you can do. Without a name, all clusters: sick ones first.
+    /// Show a cluster's problems, the operator's progress and the next steps. Without a name, list all clusters,
+    /// unhealthy ones first.
     Status {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: Option<String>,
-        /// Clusters of all namespaces.
+        /// List clusters in all namespaces.
         #[arg(long, short = 'A', conflicts_with_all = ["name", "namespace"])]
         all_namespaces: bool,
-        /// Print JSON: the status and, for a named cluster, each member's own answer.
+        /// Print JSON: the status and, for a named cluster, the live state of each member.
         #[arg(long, short, value_enum)]
         output: Option<Output>,
     },
-    /// Its members: role, health, version, size and node.
+    /// List a cluster's members with their role, health, version, database size and node.
     Members {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
     },
-    /// Approve what the operator does not do by itself, since it may cost data. Without WORD, list what needs approval.
+    /// Approve an action that the operator does not take automatically because it may lose data. Without WORD, list the
+    /// pending approvals.
     Approve {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
-        /// What to approve, such as recover-quorum.
+        /// The pending approval to grant, such as recover-quorum.
         word: Option<String>,
         /// Do not ask for confirmation before an action that can lose writes.
         #[arg(long, short)]
         yes: bool,
     },
-    /// A shell in which etcdctl reaches the cluster, or one command: kubectl etcd shell demo -- etcdctl get / --prefix
+    /// Open a shell with etcdctl configured for the cluster, or run one command: kubectl etcd shell demo -- etcdctl get
+    /// / --prefix
     #[command(arg = impersonate_in_shell())]
     Shell {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
-        /// Log in as this EtcdUser, or as root; by default with the certificate that applications share.
+        /// Log in as this EtcdUser, or as root. Defaults to the client certificate that applications share.
         #[arg(long = "etcd-user", visible_alias = "as", value_name = "USER")]
         user: Option<String>,
-        /// Reach this member alone: its name or number.
+        /// Connect only to this member, given by name or ordinal.
         #[arg(long, short)]
         member: Option<String>,
-        /// The command.
+        /// Command to run instead of an interactive shell.
         #[arg(last = true)]
         command: Vec<String>,
     },
-    /// Back up a cluster at once, and wait for it.
+    /// Take a backup now and wait for it to complete.
     Backup {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
@@ -167,7 +168,7 @@ pub(crate) enum Command {
         name: String,
         /// Name of an EtcdBackup, or @latest; with continuous backup also @REVISION or @TIME.
         backup: String,
-        /// Do not ask.
+        /// Do not ask for confirmation.
         #[arg(long, short)]
         yes: bool,
         /// How long to wait for the operator; 10m by default, 0 for no limit. The request stays in place afterwards.
@@ -179,47 +180,47 @@ pub(crate) enum Command {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
-        /// Name or number of the member.
+        /// Name or ordinal of the member. Defaults to all members.
         member: Option<String>,
     },
-    /// Stop one member, and keep its pod and volume to look at.
+    /// Stop one member, and keep its pod and volume for inspection.
     Fence {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
-        /// Name or number of the member.
+        /// Name or ordinal of the member.
         member: String,
     },
-    /// Start the member again.
+    /// Start a fenced member again.
     Unfence {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
-        /// Name or number of the member.
+        /// Name or ordinal of the member.
         member: String,
     },
-    /// Have the operator leave a cluster alone.
+    /// Stop the operator from making changes to a cluster.
     Pause {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
     },
-    /// End the pause.
+    /// Let the operator manage a paused cluster again.
     Resume {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
     },
-    /// Write one file for whoever helps: objects, events and logs, without Secrets.
+    /// Write a diagnostic report with the cluster's objects, events and logs. Secrets are not included.
     Report {
         /// Name of the EtcdCluster.
         #[arg(value_parser = bare_name)]
         name: String,
-        /// Where to; `-` prints it.
+        /// File to write the report to; `-` prints it to stdout.
         #[arg(long, short, value_name = "FILE")]
         output: Option<PathBuf>,
     },
-    /// What to do about a reason or an alert, such as QuorumLost.
+    /// Show troubleshooting steps for a condition reason or an alert, such as QuorumLost.
     Manual {
         /// The reason of a condition, or the name of an alert.
         reason: String,
@@ -230,7 +231,7 @@ pub(crate) enum Command {
 mod tests {
     use super::*;
 
-    /// The Kubernetes user and the etcd user of a `shell` command line.
+    /// Parses a `shell` command line and returns its Kubernetes user and its etcd user.
     fn users(line: &str) -> [String; 2] {
         let cli = Cli::try_parse_from(line.split(' ')).unwrap();
         let Command::Shell { user, .. } = cli.command else { panic!("not a shell: {line}") };

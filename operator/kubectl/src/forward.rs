@@ -1,7 +1,6 @@
-//! The way to a member through the API server, as `kubectl port-forward` takes it.
+//! Connects to members through the API server, as `kubectl port-forward` does.
 //!
-//! Owns: finding the member's pod that has an address, and a stream to one of its ports.
-//! Always holds: why a port cannot be reached is told in the kubelet's words.
+//! Invariant: if a port cannot be reached, the error contains the kubelet's message.
 
 mod stream;
 
@@ -29,28 +28,27 @@ use crate::MEMBERS;
 
 pub use stream::Forwarded;
 
-/// An API server far away opens a stream in some hundred milliseconds, and each member takes one.
+/// Timeout for opening a port-forward stream. A distant API server needs several hundred milliseconds per member.
 const OPENED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Reaches the pods of one namespace.
+/// Opens port-forward connections to the pods of one namespace.
 #[derive(Clone)]
 pub struct Forward {
     pods: Api<Pod>,
-    /// Names of members' pods by their addresses, read once: a command lasts a moment.
+    /// Member pod names by IP address. Read only once, because commands are short-lived.
     names: Arc<OnceCell<BTreeMap<String, String>>>,
 }
 
 impl Forward {
-    /// To these pods.
     #[must_use]
     pub fn new(pods: Api<Pod>) -> Self {
         Self { pods, names: Arc::default() }
     }
 
-    /// Opens a stream to a port of the pod of this name.
+    /// Opens a stream to `port` of the named pod.
     ///
     /// # Errors
-    /// When the API server or the kubelet refuses.
+    /// Fails if the API server or the kubelet rejects the request, or on timeout.
     pub async fn to_pod(&self, pod: &str, port: u16) -> io::Result<Forwarded> {
         let opened = timeout(OPENED_WITHIN, self.pods.portforward(pod, &[port])).await;
         let opened = opened.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
@@ -62,7 +60,7 @@ impl Forward {
         stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))
     }
 
-    /// The same for the member whose pod has this address.
+    /// Opens a stream to `port` of the member pod with the IP address `host`.
     async fn to_address(&self, host: &str, port: u16) -> io::Result<Forwarded> {
         let names = self.names.get_or_try_init(|| self.list()).await?;
         let pod = names.get(host);
@@ -72,7 +70,7 @@ impl Forward {
         self.to_pod(pod, port).await
     }
 
-    /// Pods that have ended keep their address while others have it.
+    /// Lists the running member pods by IP address. A terminated pod may still report an address that has been reused.
     async fn list(&self) -> io::Result<BTreeMap<String, String>> {
         let members = ListParams::default().labels(MEMBERS);
         let pods = self.pods.list(&members).await;
@@ -84,7 +82,7 @@ impl Forward {
         Ok(running.collect())
     }
 
-    /// A channel over whatever the stream to the member is made into.
+    /// Connects an etcd client over a forwarded stream. `greet` wraps the stream, for example in TLS.
     async fn connect<S, F>(
         self,
         (host, port): (String, u16),

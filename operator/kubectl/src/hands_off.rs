@@ -1,6 +1,4 @@
-//! Leaving a cluster alone, and restarting its members on demand.
-//!
-//! Owns: the annotations for it.
+//! The `pause`, `resume`, `fence`, `unfence` and `restart` commands, which work by setting annotations.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::Patch};
@@ -13,31 +11,33 @@ use serde_json::json;
 
 use crate::{Failed, Session, asking, written_here};
 
-/// Has the operator leave the members as they are.
+/// Pauses the cluster, so that the operator makes no changes to it.
 ///
 /// # Errors
-/// When it cannot be written.
+/// Fails if the annotation cannot be written.
 pub async fn pause(session: &Session, name: &str) -> Result<String, Failed> {
     session.annotate(name, PAUSED, Some("true")).await?;
     let resume = session.command("resume", name);
     Ok(format!(
-        "{name} is left alone: nothing is repaired, and certificates are not renewed. {resume} ends it\n"
+        "{name} is paused: the operator will not repair it or renew its certificates. To \
+         resume, run {resume}\n"
     ))
 }
 
-/// Ends that.
+/// Resumes a paused cluster.
 ///
 /// # Errors
-/// When it cannot be written.
+/// Fails if the annotation cannot be removed.
 pub async fn resume(session: &Session, name: &str) -> Result<String, Failed> {
     session.annotate(name, PAUSED, None).await?;
-    Ok(format!("the operator looks after {name} again\n"))
+    Ok(format!("{name} is resumed: the operator manages it again\n"))
 }
 
-/// Has a member stopped, whose pod and volume stay, or has it run again.
+/// Fences a member if `stop` is true, and otherwise unfences it. A fenced member is stopped but keeps its pod and
+/// volume.
 ///
 /// # Errors
-/// When there is no such member, or it cannot be written.
+/// Fails if the member does not exist or the annotation cannot be written.
 pub async fn fence(
     session: &Session,
     name: &str,
@@ -48,7 +48,7 @@ pub async fn fence(
     let known = cluster.status.iter().flat_map(|status| &status.members);
     let known: Vec<_> = known.collect();
     let names: Vec<&str> = known.iter().map(|it| it.name.as_str()).collect();
-    // Who is not a member any more can still be taken out.
+    // A former member can still be removed from the annotation.
     let member = match find(name, member, &names) {
         Ok(member) => member.to_owned(),
         Err(_) if !stop => member.to_owned(),
@@ -60,7 +60,7 @@ pub async fn fence(
     };
     let mut fenced = cluster.fenced();
     fenced.retain(|it| !is_meant(it));
-    // For this member alone, and not for whoever has its name after it.
+    // Include the member ID, so that a replacement with the same name is not fenced.
     let id = known.iter().find(|it| it.name == member).map(|it| &it.id).filter(|_| stop);
     fenced.extend(id.map(|id| format!("{member}/{id}")));
     let fenced = fenced.join(",");
@@ -68,19 +68,20 @@ pub async fn fence(
     let unfence = session.command("unfence", &format!("{name} {member}"));
     Ok(match stop {
         true => format!(
-            "{member} stops as soon as the others can do without it{}, and its pod and volume stay. {unfence} starts it again\n",
+            "{member} will stop as soon as the cluster can tolerate it{}; its pod and volume \
+             are kept. To start it again, run {unfence}\n",
             once_resumed(&cluster)
         ),
-        false => format!("{member} is started again{}\n", once_resumed(&cluster)),
+        false => format!("{member} will start again{}\n", once_resumed(&cluster)),
     })
 }
 
-/// What a paused cluster does only later.
+/// Returns a message suffix saying that the action is deferred, if the cluster is paused.
 fn once_resumed(cluster: &EtcdCluster) -> &'static str {
-    if cluster.is_paused() { ", once the cluster is not paused any more" } else { "" }
+    if cluster.is_paused() { ", once the cluster is resumed" } else { "" }
 }
 
-/// `1` is demo-1.
+/// Finds a member by its full name (`demo-1`) or its ordinal (`1`).
 pub(crate) fn find<'a>(
     cluster: &str,
     member: &str,
@@ -90,14 +91,14 @@ pub(crate) fn find<'a>(
     let found = members.iter().find(|it| **it == member || **it == full);
     found.copied().ok_or_else(|| {
         let has = members.join(", ");
-        Failed::Refused(format!("{cluster} has no member {member}; it has {has}"))
+        Failed::Refused(format!("{cluster} has no member {member}; its members are {has}"))
     })
 }
 
-/// Restarts one member, or all of them one at a time.
+/// Requests a restart of one member, or of all members one at a time.
 ///
 /// # Errors
-/// When there is no such member, or it cannot be written.
+/// Fails if the member does not exist or a pod cannot be annotated.
 pub async fn restart(
     session: &Session,
     name: &str,
@@ -119,8 +120,8 @@ pub async fn restart(
     }
     let later = once_resumed(&cluster);
     Ok(match asked.as_slice() {
-        [] => format!("{name} has no pods: nothing is restarted\n"),
-        [one] => format!("{one} restarts as soon as the others can do without it{later}\n"),
-        all => format!("{} restart, one at a time{later}\n", all.join(", ")),
+        [] => format!("{name} has no pods to restart\n"),
+        [one] => format!("{one} will restart as soon as the cluster can tolerate it{later}\n"),
+        all => format!("{} will restart one at a time{later}\n", all.join(", ")),
     })
 }

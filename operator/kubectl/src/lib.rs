@@ -1,9 +1,7 @@
-//! `kubectl etcd`: etcd clusters that the operator runs, with the rights of whoever asks.
+//! The commands of the `kubectl etcd` plugin. They run with the caller's Kubernetes permissions.
 //!
-//! Owns: what each command reads, writes and prints.
-//! Always holds: members are reached through the API server, as `kubectl port-forward` does it, so it works wherever
-//! kubectl does. What is wrong is found by the operator's own code ([`operator::explain`]).
-//! Deliberately does not know: flags; see `main.rs`.
+//! Members are reached by port forwarding through the API server, so the plugin works wherever kubectl does. Diagnosis
+//! uses the operator's own code ([`operator::explain`]). Flags are parsed by the binary.
 
 pub mod approve;
 pub mod backup;
@@ -32,47 +30,48 @@ use kube::{
 use operator::{Backend, EtcdCluster, identity::CLUSTER_UID};
 use serde_json::json;
 
-/// Members' pods, and what belongs to them.
+/// Label selector for member pods and their related objects.
 const MEMBERS: &str = "app.kubernetes.io/name=etcd";
 
-/// Why a command did not do what it was asked for.
+/// An error from a plugin command.
 #[derive(Debug, thiserror::Error)]
 pub enum Failed {
-    /// There is no such cluster.
-    #[error("there is no EtcdCluster {name} in namespace {namespace}; -n names another one")]
+    /// The EtcdCluster does not exist.
+    #[error(
+        "there is no EtcdCluster {name} in namespace {namespace}; use -n to select another \
+         namespace"
+    )]
     NoSuchCluster {
-        /// Where it was looked for.
+        /// The namespace that was searched.
         namespace: String,
-        /// What was looked for.
+        /// The name of the EtcdCluster.
         name: String,
     },
-    /// Kubernetes did not answer, or refused.
+    /// A Kubernetes API request failed.
     #[error("failed to {what}")]
     Kubernetes {
-        /// What was to be done.
+        /// The failed operation, phrased to follow "failed to".
         what: String,
-        /// Why it was not.
         source: kube::Error,
     },
-    /// Nothing could be printed, read or run here.
+    /// A local I/O operation failed, such as printing, writing a file or running a program.
     #[error("failed to {what}")]
     Here {
-        /// What was to be done.
+        /// The failed operation, phrased to follow "failed to".
         what: String,
-        /// Why it was not.
         source: io::Error,
     },
-    /// The cluster, or what was typed, does not allow it.
+    /// The arguments or the cluster's state do not allow the command.
     #[error("{0}")]
     Refused(String),
 }
 
-/// Says what was to be done when Kubernetes refuses.
+/// Returns a `map_err` closure that wraps a Kubernetes error with the name of the failed operation.
 pub(crate) fn asking(what: impl Into<String>) -> impl FnOnce(kube::Error) -> Failed {
     move |source| Failed::Kubernetes { what: what.into(), source }
 }
 
-/// The same for this machine.
+/// Returns a `map_err` closure that wraps a local I/O error with the name of the failed operation.
 pub(crate) fn here(what: impl Into<String>) -> impl FnOnce(io::Error) -> Failed {
     move |source| Failed::Here { what: what.into(), source }
 }
@@ -82,24 +81,24 @@ pub fn print_to_stderr(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// The clusters of one namespace, with the rights of one user.
+/// A connection to one Kubernetes namespace with the user's credentials.
 #[derive(Clone)]
 pub struct Session {
-    /// The API server as that user sees it, the way to members, and the time.
+    /// The Kubernetes client, the etcd dialer and the clock.
     pub backend: Backend,
     /// DNS domain of the Kubernetes cluster.
     pub domain: String,
-    /// The namespace that was named, or that of the kubeconfig's context.
+    /// The namespace from `--namespace`, or else from the kubeconfig context.
     pub namespace: String,
-    /// The context that was named.
+    /// The value of `--context`, if given.
     pub context: Option<String>,
 }
 
 impl Session {
-    /// Reads one cluster.
+    /// Fetches the named EtcdCluster.
     ///
     /// # Errors
-    /// See [`Failed`].
+    /// See [`PluginError`].
     pub async fn cluster(&self, name: &str) -> Result<EtcdCluster, Failed> {
         let found = self.api::<EtcdCluster>().get_opt(name).await;
         let found = found.map_err(asking(format!("read EtcdCluster {name}")))?;
@@ -107,7 +106,7 @@ impl Session {
         Ok(cluster)
     }
 
-    /// Somebody may have deleted it, and its volumes are there.
+    /// Builds the error for a missing cluster. It lists any PVCs that a deleted cluster of that name left behind.
     async fn no_such_cluster(&self, name: &str) -> Failed {
         let of_cluster = format!("{MEMBERS},app.kubernetes.io/instance={name}");
         let claims = self.api::<PersistentVolumeClaim>();
@@ -121,16 +120,17 @@ impl Session {
             };
         }
         Failed::Refused(format!(
-            "there is no EtcdCluster {name} in namespace {} any more, but its volumes are ({}): create it again, and it can go on with them; `kubectl etcd manual EarlierClusterKept` says how",
+            "there is no EtcdCluster {name} in namespace {}, but its PVCs still exist ({}): \
+             recreate the cluster to reuse them; see `kubectl etcd manual EarlierClusterKept`",
             self.namespace,
             kept.join(", ")
         ))
     }
 
-    /// Writes one annotation, or takes it away.
+    /// Sets an annotation on the EtcdCluster, or removes it if `value` is `None`.
     ///
     /// # Errors
-    /// See [`Failed`].
+    /// See [`PluginError`].
     pub async fn annotate(
         &self,
         name: &str,
@@ -143,14 +143,15 @@ impl Session {
         written.map_err(asking(format!("annotate EtcdCluster {name}")))
     }
 
-    /// A command that can be typed as it stands, whatever the kubeconfig says next.
+    /// Formats a `kubectl etcd` command for a message. It includes the namespace and any `--context`, so it can be
+    /// pasted as is.
     pub(crate) fn command(&self, verb: &str, arguments: &str) -> String {
         let context = self.context.as_ref().map(|it| format!(" --context {it}"));
         let (namespace, context) = (&self.namespace, context.unwrap_or_default());
         format!("`kubectl etcd {verb} {arguments} -n {namespace}{context}`")
     }
 
-    /// Objects of the namespace.
+    /// Returns an API client for `K` in the session's namespace.
     pub(crate) fn api<K>(&self) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -158,7 +159,7 @@ impl Session {
         Api::namespaced(self.backend.kube.clone(), &self.namespace)
     }
 
-    /// The pods of a cluster's members.
+    /// Lists the pods of a cluster's members.
     pub(crate) async fn pods_of(&self, cluster: &EtcdCluster) -> Result<Vec<Pod>, Failed> {
         let uid = cluster.uid().unwrap_or_default();
         let members = ListParams::default().labels(&format!("{CLUSTER_UID}={uid},{MEMBERS}"));
@@ -171,8 +172,8 @@ impl Session {
     }
 }
 
-/// Who is named as the writer in an object's `managedFields`. Flux takes away what somebody has written whose name begins
-/// with `kubectl`.
+/// Returns patch parameters with the plugin's field manager. Its name must not start with `kubectl`, because Flux
+/// removes such managers' fields.
 pub(crate) fn written_here() -> PatchParams {
     PatchParams { field_manager: Some("etcd-plugin".to_owned()), ..PatchParams::default() }
 }

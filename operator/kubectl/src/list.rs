@@ -1,6 +1,4 @@
-//! All clusters in a table: those that need somebody first.
-//!
-//! Owns: one row for each, and telling where a status is older than what Kubernetes shows.
+//! Lists clusters in a table, unhealthy ones first, and flags any status that disagrees with pod readiness.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +9,10 @@ use serde_json::json;
 
 use crate::{Failed, MEMBERS, Session, asking, status::attention, table::table};
 
-/// All clusters of the namespace, or of all that there are.
+/// Returns a table of the clusters in the session's namespace, or in all namespaces.
 ///
 /// # Errors
-/// When Kubernetes does not list them.
+/// Fails if the EtcdClusters cannot be listed.
 pub async fn list(session: &Session, everywhere: bool) -> Result<String, Failed> {
     let found = clusters(session, everywhere).await?;
     if found.is_empty() {
@@ -28,10 +26,10 @@ pub async fn list(session: &Session, everywhere: bool) -> Result<String, Failed>
     Ok(table(["NAMESPACE", "NAME", "PHASE", "READY", "VERSION", "HEALTH", "MESSAGE"], &rows))
 }
 
-/// The same clusters as JSON: `items` has the namespace, name and status of each.
+/// Lists clusters as JSON: `items` has the namespace, name and status of each.
 ///
 /// # Errors
-/// See [`list`].
+/// See [`list_as_table`].
 pub async fn list_as_json(session: &Session, everywhere: bool) -> Result<String, Failed> {
     let found = clusters(session, everywhere).await?;
     let items: Vec<_> = found
@@ -48,7 +46,8 @@ async fn clusters(session: &Session, everywhere: bool) -> Result<Vec<EtcdCluster
     };
     let found = match clusters.list(&ListParams::default()).await {
         Err(kube::Error::Api(answer)) if answer.code == 404 => {
-            let why = "there is no such resource as an EtcdCluster: the operator is not installed in this Kubernetes cluster";
+            let why = "the EtcdCluster CRD was not found: the operator is not installed in this \
+                 Kubernetes cluster";
             return Err(Failed::Refused(why.to_owned()));
         }
         found => found.map_err(asking("list EtcdClusters"))?,
@@ -56,7 +55,7 @@ async fn clusters(session: &Session, everywhere: bool) -> Result<Vec<EtcdCluster
     Ok(found.items)
 }
 
-/// Members whose pods are ready, by the UID of their cluster. None for who may not read pods.
+/// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
 async fn ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<String, u32>> {
     let pods: Api<Pod> = match everywhere {
         true => Api::all(session.backend.kube.clone()),
@@ -74,7 +73,7 @@ async fn ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<Stri
     Some(ready)
 }
 
-/// Whether nothing is wrong with it, which sorts it behind others, and its cells.
+/// Returns whether the cluster is healthy, as a sort key, and the cells of its table row.
 fn row(cluster: &EtcdCluster, ready: Option<&BTreeMap<String, u32>>) -> (bool, [String; 7]) {
     let status = cluster.status.clone().unwrap_or_default();
     let worst = attention(&status).into_iter().next();
@@ -82,14 +81,17 @@ fn row(cluster: &EtcdCluster, ready: Option<&BTreeMap<String, u32>>) -> (bool, [
         (worst.is_none(), status.conditions.iter().find(|it| it.type_ == DEGRADED));
     let (mut reason, mut message) = match worst.or(health) {
         Some(it) => (it.reason.clone(), it.message.lines().next().unwrap_or_default().to_owned()),
-        None => ("Unknown".to_owned(), "the operator has not looked at it yet".to_owned()),
+        None => {
+            ("Unknown".to_owned(), "the operator has not reconciled this cluster yet".to_owned())
+        }
     };
     let seen =
         ready.map(|ready| ready.get(&cluster.uid().unwrap_or_default()).copied().unwrap_or(0));
     if let Some(seen) = seen.filter(|seen| *seen < status.ready_replicas && is_well) {
         (is_well, reason) = (false, "StatusOutdated".to_owned());
         message = format!(
-            "{seen} pods are ready, and {} members were healthy when the operator looked: does it run?",
+            "only {seen} pods are ready, but the status reports {} healthy members; check that \
+             the operator is running",
             status.ready_replicas
         );
     }

@@ -1,6 +1,4 @@
-//! The command line of the plugin.
-//!
-//! Owns: the way to the API server, and what is printed where.
+//! Entry point of the `kubectl etcd` plugin: connects, runs the command and prints its output.
 
 mod flags;
 
@@ -29,7 +27,7 @@ use flags::{Cli, Command};
 async fn main() -> ExitCode {
     match run(Cli::parse()).await {
         Ok(code) => code,
-        // The reader has seen enough.
+        // The reader closed the pipe, as `head` does.
         Err(Failed::Here { source, .. }) if source.kind() == ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }
@@ -93,13 +91,13 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
     print(text.trim_end())
 }
 
-/// Asks at a terminal. Nobody answers for a script.
+/// Prompts for confirmation on the terminal. Returns `false` if stdin is not a terminal.
 fn is_sure(what: &str) -> bool {
     if !io::stdin().is_terminal() {
         print_to_stderr(what);
         return false;
     }
-    if write!(io::stderr(), "{what}. Go on? [y/N] ").is_err() {
+    if write!(io::stderr(), "{what}. Continue? [y/N] ").is_err() {
         return false;
     }
     let mut answer = String::new();
@@ -129,7 +127,8 @@ fn write_report(
     let failed = |source| Failed::Here { what: format!("write {}", file.display()), source };
     std::fs::write(&file, text).map_err(failed)?;
     Ok(format!(
-        "{} has objects, events and logs of {name}, and no Secrets. Look through it before you hand it on: logs may name keys",
+        "wrote the objects, events and logs of {name} to {}, without Secrets. Review the file \
+         before sharing it: logs may contain etcd key names",
         file.display()
     ))
 }

@@ -1,29 +1,27 @@
-//! The page on troubleshooting, by the reason of a condition or the name of an alert.
-//!
-//! Owns: finding the section that tells of it.
+//! Looks up sections of the troubleshooting guide by condition reason or alert name.
 
 use crate::Failed;
 
-/// The page of the release that this program is of: it is there when the network is not.
+/// The troubleshooting guide of this release, embedded so that it works offline.
 const PAGE: &str = include_str!("../../../docs/troubleshooting.md");
 
 const PAGES: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/");
 
-/// What the section says, or which words there are.
+/// Returns the troubleshooting section for a condition reason or alert name, ignoring case.
 ///
 /// # Errors
-/// When no section has this word.
+/// Fails if no section matches. The error lists the known names.
 pub fn section(word: &str) -> Result<&'static str, Failed> {
     let found = sections().find(|text| words(text).any(|it| it.eq_ignore_ascii_case(word)));
     found.ok_or_else(|| {
         let mut all: Vec<&str> = sections().flat_map(words).collect();
         all.sort_unstable();
         let all = all.join(", ");
-        Failed::Refused(format!("no page tells of {word}; there are: {all}"))
+        Failed::Refused(format!("there is no manual entry for {word}; available entries: {all}"))
     })
 }
 
-/// The same for a terminal: pages that it leads to have their address.
+/// Rewrites a section's relative links as absolute URLs, so that they work from a terminal.
 #[must_use]
 pub fn addressed(section: &str) -> String {
     let (mut text, mut parts) = (String::new(), section.split("]("));
@@ -39,7 +37,7 @@ pub fn addressed(section: &str) -> String {
     text
 }
 
-/// Whether there is more to read about it.
+/// Whether the troubleshooting guide has a section for this reason or alert.
 #[must_use]
 pub fn tells_of(word: &str) -> bool {
     sections().any(|text| words(text).any(|it| it == word))
@@ -49,7 +47,7 @@ fn sections() -> impl Iterator<Item = &'static str> {
     PAGE.split("\n## ").skip(1).map(str::trim_end)
 }
 
-/// Reasons and alerts stand below the heading, after "Told as".
+/// Returns the reasons and alert names in a section's "Told as" paragraph.
 fn words(section: &'static str) -> impl Iterator<Item = &'static str> {
     let told = section.split_once("\n\nTold as ").map_or("", |(_, rest)| rest);
     let told = told.split("\n\n").next().unwrap_or_default();

@@ -1,6 +1,4 @@
-//! The members of a cluster, as the operator has last seen them.
-//!
-//! Owns: one row for each.
+//! The `members` command: a table of the members recorded in a cluster's status.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +7,20 @@ use operator::{EtcdCluster, api::MemberStatus};
 
 use crate::{Failed, Session, table::table};
 
-/// Names, roles, health and nodes.
+/// Returns a table of the named cluster's members with their roles, health and nodes.
 ///
 /// # Errors
-/// When there is no such cluster.
+/// Fails if the cluster cannot be read.
 pub async fn members(session: &Session, name: &str) -> Result<String, Failed> {
     let cluster = session.cluster(name).await?;
     Ok(of(session, &cluster).await)
 }
 
-/// The same for a cluster that was read already. Who may not read pods sees no nodes.
+/// Formats the member table of `cluster`. The node column is empty if the user cannot list pods.
 pub(crate) async fn of(session: &Session, cluster: &EtcdCluster) -> String {
     let members = cluster.status.as_ref().map(|it| it.members.clone()).unwrap_or_default();
     if members.is_empty() {
-        return "no member is known yet\n".to_owned();
+        return "the status lists no members yet\n".to_owned();
     }
     let pods = session.pods_of(cluster).await.unwrap_or_default();
     let nodes: BTreeMap<String, String> =
@@ -44,7 +42,7 @@ fn row(member: &MemberStatus, node: Option<&String>) -> [String; 8] {
     ]
 }
 
-/// As kubectl prints amounts: three digits are enough.
+/// Formats a byte count in whole KiB or MiB.
 fn size(bytes: i64) -> String {
     let (kib, mib) = (bytes >> 10, bytes >> 20);
     if mib == 0 { format!("{kib} KiB") } else { format!("{mib} MiB") }

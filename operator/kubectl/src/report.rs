@@ -1,8 +1,7 @@
-//! One file for whoever helps: objects, events and logs of one cluster.
+//! The `report` command: collects one cluster's objects, events and logs into a diagnostic file.
 //!
-//! Owns: what belongs into it, and what must not.
-//! Always holds: it has no Secret, no value of an environment variable, and nothing of other clusters. What this user may
-//! not read is named in its place.
+//! Invariants: the report contains no Secrets, no environment variable values and nothing about other clusters.
+//! Anything that the user cannot read is replaced by the error.
 
 mod logs;
 mod objects;
@@ -13,10 +12,10 @@ use kube::ResourceExt;
 
 use crate::{Failed, Session, status};
 
-/// Gathers everything.
+/// Builds the diagnostic report for the named cluster.
 ///
 /// # Errors
-/// When there is no such cluster. What else cannot be read is told in the text.
+/// Fails if the cluster cannot be read. Other read errors are included in the report.
 pub async fn report(session: &Session, name: &str) -> Result<String, Failed> {
     let cluster = session.cluster(name).await?;
     let server = session.backend.kube.apiserver_version().await;

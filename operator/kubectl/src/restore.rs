@@ -1,7 +1,6 @@
-//! Putting a backup in place of what a cluster has.
+//! The `restore` command: validates the target, then asks the operator to replace the cluster's data with a backup.
 //!
-//! Owns: what is made sure of before the operator is asked for it.
-//! Always holds: the annotation names the cluster as it is now, so it counts once.
+//! Invariant: the annotation contains the current etcd cluster ID, so a request applies only once.
 
 pub(crate) mod request;
 mod verdict;
@@ -17,10 +16,10 @@ use operator::{
 
 use crate::{Failed, Session, asking};
 
-/// How long a restore waits for the operator's verdict by default. The operator backs up the current data first.
+/// Default time to wait for the operator to accept or reject a restore. The operator backs up the current data first.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The target that stands for the highest revision in the backup store.
+/// The restore target that selects the highest revision in the backup store.
 const LATEST: &str = "@latest";
 
 /// Calls [`restore_with_timeout`] with [`DEFAULT_TIMEOUT`] and without progress messages.
@@ -58,19 +57,23 @@ pub async fn restore_with_timeout(
     };
     if cluster.is_paused() {
         let resume = session.command("resume", name);
-        return Err(Failed::Refused(format!("{name} is paused: {resume} first")));
+        return Err(Failed::Refused(format!("{name} is paused: run {resume} first")));
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         Failed::Refused(format!(
-            "{name} has never begun: name the backup in spec.bootstrap.restore.backupRef"
+            "{name} has not been bootstrapped yet: name the backup in \
+             spec.bootstrap.restore.backupRef"
         ))
     })?;
     let question = format!(
-        "{name} in {}{to}. What it has now is backed up first; what is written meanwhile is lost, and nobody is served until it has the backup",
+        "{name} in {}{to}. Its current data is backed up first; writes after that backup are \
+         lost, and the cluster is unavailable until the restore finishes",
         session.namespace
     );
     if !is_sure(&question) {
-        return Err(Failed::Refused("nothing is changed; --yes answers for you".to_owned()));
+        return Err(Failed::Refused(
+            "nothing was changed; confirm at the prompt, or pass --yes".to_owned(),
+        ));
     }
     let value = format!("{id}/{backup}");
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
@@ -86,13 +89,13 @@ fn to_latest(cluster: &EtcdCluster) -> Result<String, Failed> {
         return Err(Failed::Refused(why.to_owned()));
     }
     check_decryption_key(cluster)?;
-    Ok(" goes back to the highest revision in the backup store".to_owned())
+    Ok(" will be restored to the highest revision in the backup store".to_owned())
 }
 
 fn check_decryption_key(cluster: &EtcdCluster) -> Result<(), Failed> {
     let options = cluster.spec.backup.as_ref();
     if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
-        let why = format!("what is stored {WANTS_IDENTITY} spec.backup.identitySecretRef");
+        let why = format!("the stored backup {WANTS_IDENTITY} spec.backup.identitySecretRef");
         return Err(Failed::Refused(why));
     }
     Ok(())
@@ -102,13 +105,14 @@ fn to_moment(cluster: &EtcdCluster, moment: &str) -> Result<String, Failed> {
     let moment: Moment = moment.parse().map_err(|it: NoMoment| Failed::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
-        let why = "only some moments are in the store, since spec.backup.continuous is not set: name an EtcdBackup or @latest";
+        let why = "point-in-time recovery needs spec.backup.continuous, which is not set: name an \
+             EtcdBackup or @latest";
         return Err(Failed::Refused(why.to_owned()));
     }
     check_decryption_key(cluster)?;
     Ok(match moment {
-        Moment::Revision(revision) => format!(" goes back to revision {revision}"),
-        Moment::Time(time) => format!(" goes back to {time}"),
+        Moment::Revision(revision) => format!(" will be restored to revision {revision}"),
+        Moment::Time(time) => format!(" will be restored to {time}"),
     })
 }
 
@@ -127,7 +131,7 @@ async fn to_backup(
         ))
     })?;
     let of = &found.spec.cluster_ref.name;
-    let other = format!(" gets the data of ANOTHER cluster, {of}, and");
+    let other = format!(" will get the data of ANOTHER cluster, {of}, and");
     let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
@@ -142,5 +146,5 @@ async fn to_backup(
     }
     let made = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
     let revision = status.revision.unwrap_or_default();
-    Ok(format!("{other} goes back to {made} (revision {revision})"))
+    Ok(format!("{other} will be restored to {made} (revision {revision})"))
 }

@@ -1,7 +1,6 @@
-//! A shell in which `etcdctl` reaches a cluster, from wherever kubectl works.
+//! The `shell` command: runs a shell or command with `etcdctl` configured to reach a cluster through port forwarding.
 //!
-//! Owns: the variables that etcdctl goes by, and the certificate, for as long as the shell runs.
-//! Always holds: keys are in files that nobody else may read, and go with the shell, however it ends.
+//! Invariant: private keys are in files that only the user can read, and are deleted when the shell exits.
 
 mod ports;
 
@@ -21,19 +20,19 @@ use tokio::{
 
 use crate::{Failed, Session, asking, here, print_to_stderr};
 
-/// How the shell comes to the cluster.
+/// The etcd user and member that the shell connects with.
 #[derive(Clone, Debug, Default)]
 pub struct Way {
-    /// With whose certificate: `root`, the name of an EtcdUser, or that which applications share.
+    /// The etcd user: `root` or the name of an EtcdUser. `None` uses the shared client certificate.
     pub user: Option<String>,
-    /// To one member alone, by its name or number.
+    /// Name or ordinal of the only member to connect to. `None` connects to all members.
     pub member: Option<String>,
 }
 
-/// Runs a command, or the user's shell, until it ends.
+/// Runs `command`, or the user's shell if it is empty, and waits for it to exit.
 ///
 /// # Errors
-/// When no member runs, its certificate may not be read, or the command cannot be started.
+/// Fails if no member is running, the certificate cannot be read, or the command cannot be started.
 pub async fn shell(
     session: &Session,
     name: &str,
@@ -50,32 +49,36 @@ pub async fn shell(
     let (program, arguments) = command.split_first().unwrap_or((&own_shell, &[]));
     let mut process = Command::new(program);
     process.args(arguments);
-    // What was set for another etcd would lead there, or be refused beside this.
+    // Inherited `ETCDCTL_*` variables could point to another cluster or conflict with the ones set here.
     for (variable, _) in std::env::vars_os() {
         if variable.to_string_lossy().starts_with("ETCDCTL_") {
             process.env_remove(variable);
         }
     }
     process.env("ETCDCTL_ENDPOINTS", &endpoints);
-    let folder = tempfile::tempdir().map_err(here("make a folder for the certificate"))?;
+    let folder =
+        tempfile::tempdir().map_err(here("create a temporary directory for the certificate"))?;
     if uses_tls {
         bring_certificate(session, name, way.user.as_deref(), folder.path(), &mut process).await?;
     }
     if command.is_empty() {
         keeps_variables(&own_shell, &endpoints).await?;
         print_to_stderr(&format!(
-            "etcdctl reaches {name} in {} until you leave this shell: etcdctl endpoint status -w table",
+            "etcdctl connects to {name} in {} until you exit this shell. Try: etcdctl endpoint \
+             status -w table",
             session.namespace
         ));
     }
     let what = match program.as_str() {
-        "etcdctl" => "run etcdctl: it comes with each release of etcd, https://github.com/etcd-io/etcd/releases".to_owned(),
+        "etcdctl" => "run etcdctl (it is included in etcd releases: \
+             https://github.com/etcd-io/etcd/releases)"
+            .to_owned(),
         other => format!("run {other}"),
     };
     until_it_ends(process, what).await
 }
 
-/// Ctrl-C is for the command. Whoever ended with it would leave the key behind.
+/// Runs the process to completion, ignoring signals. Exiting on Ctrl-C would leave the private key on disk.
 async fn until_it_ends(mut process: Command, what: String) -> Result<ExitStatus, Failed> {
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
     let mut signals: Vec<_> = kinds.into_iter().filter_map(|kind| signal(kind).ok()).collect();
@@ -89,7 +92,8 @@ async fn until_it_ends(mut process: Command, what: String) -> Result<ExitStatus,
     }
 }
 
-/// A shell reads its own files last. Where they name another etcd, `etcdctl del` would go there.
+/// Checks that the shell's startup files do not override `ETCDCTL_ENDPOINTS`, which would send `etcdctl del` to another
+/// cluster.
 async fn keeps_variables(shell: &str, endpoints: &str) -> Result<(), Failed> {
     let mut probe = Command::new(shell);
     probe
@@ -103,11 +107,13 @@ async fn keeps_variables(shell: &str, endpoints: &str) -> Result<(), Failed> {
         return Ok(());
     }
     Err(Failed::Refused(format!(
-        "{shell} sets ETCDCTL_ENDPOINTS to {has:?} when it starts, so etcdctl would reach another etcd there: give the command here, as in `kubectl etcd shell NAME -- etcdctl get / --prefix`"
+        "{shell} sets ETCDCTL_ENDPOINTS to {has:?} at startup, so etcdctl would connect to \
+         another cluster: pass the command directly, as in `kubectl etcd shell NAME -- etcdctl \
+         get / --prefix`"
     )))
 }
 
-/// Writes what etcdctl reads into the folder, and says so in its variables.
+/// Writes the CA, client certificate and key to `folder`, and points the `ETCDCTL_*` variables at them.
 async fn bring_certificate(
     session: &Session,
     name: &str,
@@ -129,18 +135,18 @@ async fn bring_certificate(
         let missing = || Failed::Refused(format!("Secret {secret} has no {key}"));
         let content = &data.get(key).ok_or_else(missing)?.0;
         let file = folder.join(key);
-        // The folder is for this user alone already.
+        // Only the current user can access the directory.
         fs::write(&file, content).map_err(here(format!("write {}", file.display())))?;
         process.env(variable, file);
     }
     if !is_known_here(session, name).await {
-        // The API server has led to the pod itself, whatever its certificate is called.
+        // The API server connects directly to the pod, so the name in the certificate does not matter.
         process.env("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true");
     }
     Ok(())
 }
 
-/// Whether members show a certificate for the address at which they are reached here. One of the user's own need not have it.
+/// Whether the members' server certificate is valid for 127.0.0.1. A user-supplied certificate may not be.
 async fn is_known_here(session: &Session, name: &str) -> bool {
     let secrets = session.api::<Secret>();
     let Ok(secret) = secrets.get(&format!("{name}-tls")).await else { return true };

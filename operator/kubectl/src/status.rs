@@ -1,7 +1,6 @@
-//! What is wrong, what is being done about it, and what the user can do.
+//! The `status` command: shows a cluster's problems, the operator's progress and the user's next steps.
 //!
-//! Owns: which conditions need attention, and what is told beside them.
-//! Always holds: who may not read all that the operator reads is told as much as there is, and what is missing.
+//! Invariant: a user with fewer permissions than the operator sees everything available, and a note on what is missing.
 
 use std::fmt::Write;
 
@@ -18,10 +17,10 @@ use serde_json::json;
 
 use crate::{Failed, Session, manual, members};
 
-/// Warnings that are told. More of them repeat each other.
+/// Maximum number of warning events to show. Further ones tend to be repeats.
 const WARNINGS: usize = 5;
 
-/// The conditions that are not as they should be, worst first, and each message once.
+/// Returns the conditions that need attention, most severe first and without duplicate messages.
 #[must_use]
 pub fn attention(status: &EtcdClusterStatus) -> Vec<&Condition> {
     let mut found: Vec<&Condition> = Vec::new();
@@ -36,7 +35,7 @@ pub fn attention(status: &EtcdClusterStatus) -> Vec<&Condition> {
     all.sort_by_key(order);
     for condition in all {
         let is_told = found.iter().any(|it| it.message == condition.message);
-        // "Ready" repeats in short what others say.
+        // `Ready` only summarizes the other conditions.
         if !is_told && (found.is_empty() || condition.type_ != READY) {
             found.push(condition);
         }
@@ -50,10 +49,10 @@ fn needs_attention(condition: &Condition) -> bool {
     condition.status == bad
 }
 
-/// The same for programs: the status, and the operator's own look.
+/// Returns a cluster's status and the output of [`explain`] as JSON.
 ///
 /// # Errors
-/// See [`one`].
+/// See [`cluster_status`].
 pub async fn one_as_json(session: &Session, name: &str) -> Result<String, Failed> {
     let cluster = session.cluster(name).await?;
     let looked = explain(&session.backend, &session.domain, &session.namespace, name).await;
@@ -65,10 +64,10 @@ pub async fn one_as_json(session: &Session, name: &str) -> Result<String, Failed
     Ok(format!("{told:#}\n"))
 }
 
-/// Everything that there is to say of one cluster.
+/// Returns the human-readable status of one cluster: conditions, pending approvals, members and warning events.
 ///
 /// # Errors
-/// When there is none, or Kubernetes does not answer.
+/// Fails if the cluster does not exist or cannot be read.
 pub async fn one(session: &Session, name: &str) -> Result<String, Failed> {
     let cluster = session.cluster(name).await?;
     let status = cluster.status.clone().unwrap_or_default();
@@ -76,7 +75,7 @@ pub async fn one(session: &Session, name: &str) -> Result<String, Failed> {
     let mut text = conditions(&status, &attention, session.backend.clock.now());
     let offers = crate::approve::offers(&status);
     if !offers.is_empty() {
-        text += "You can approve\n";
+        text += "Pending approvals\n";
         for offer in offers {
             let approve = session.command("approve", &format!("{name} {}", offer.word));
             let _ = writeln!(text, "  {approve}");
@@ -98,7 +97,8 @@ fn conditions(status: &EtcdClusterStatus, attention: &[&Condition], now: Timesta
     }
     if attention.is_empty() {
         let health = status.conditions.iter().find(|it| it.type_ == DEGRADED);
-        let health = health.map_or("the operator has not looked at it yet", |it| &it.message);
+        let health =
+            health.map_or("the operator has not reconciled this cluster yet", |it| &it.message);
         let _ = writeln!(text, "{health}\n");
     }
     for it in attention {
@@ -113,7 +113,7 @@ fn conditions(status: &EtcdClusterStatus, attention: &[&Condition], now: Timesta
     text
 }
 
-/// How long ago, in the two largest units.
+/// Formats a duration in its two largest units, such as `2 h 5 min`.
 pub(crate) fn age(time: SignedDuration) -> String {
     let seconds = time.as_secs().max(0);
     let units = [(86400, "d"), (3600, "h"), (60, "min"), (1, "s")];
@@ -128,7 +128,8 @@ pub(crate) fn age(time: SignedDuration) -> String {
     text
 }
 
-/// The operator's own look, as far as this user's rights go.
+/// Queries the members with [`explain`]. Falls back to the members in the status if that fails, for example for lack of
+/// permissions.
 async fn looked_at(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
     let looked = explain(&session.backend, &session.domain, &session.namespace, &name).await;
@@ -139,21 +140,23 @@ async fn looked_at(session: &Session, cluster: &EtcdCluster) -> String {
     match (looked, why) {
         (Ok(seen), None) => seen.to_string(),
         (_, why) => format!(
-            "Members as the operator has last seen them; they were not asked now: {}\n{}",
+            "Showing the members as last seen by the operator, because they could not be \
+             queried: {}\n{}",
             why.unwrap_or_default(),
             members::of(session, cluster).await
         ),
     }
 }
 
-/// Why nobody answers whose pod runs. It may be the way there, so nothing is concluded from it.
+/// Returns the error if no running member responds. The port forward may be at fault, so this says nothing about their
+/// health.
 fn unreached(seen: &Explanation) -> Option<&str> {
     let mut running = seen.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
     let first = running.peek()?.says.as_str();
     running.all(|it| it.says.starts_with("unknown")).then_some(first)
 }
 
-/// The last warnings of Kubernetes about the cluster, its pods and its volumes.
+/// Formats the most recent warning events for the cluster, its pods and its PVCs.
 async fn warnings(session: &Session, name: &str) -> String {
     let events = session.api::<Event>();
     let Ok(list) = events.list(&ListParams::default().fields("type=Warning")).await else {
@@ -176,7 +179,7 @@ fn object_of(event: &Event) -> &str {
     event.involved_object.name.as_deref().unwrap_or_default()
 }
 
-/// Whether the object of this name is the cluster, one of its pods, or one of its claims.
+/// Whether `object` is the name of the cluster, one of its pods or one of its PVCs.
 pub(crate) fn is_about(object: &str, cluster: &str) -> bool {
     let is_member = |rest: &str| {
         let ordinal = rest.rsplit('-').next().unwrap_or_default();
@@ -184,7 +187,7 @@ pub(crate) fn is_about(object: &str, cluster: &str) -> bool {
             && !ordinal.is_empty()
             && ordinal.bytes().all(|it| it.is_ascii_digit())
     };
-    // Claims are called `data-UID-CLUSTER-NUMBER`.
+    // PVCs are named `data-UID-CLUSTER-ORDINAL`.
     object == cluster
         || object.strip_prefix(cluster).is_some_and(is_member)
         || object.strip_prefix("data-").is_some_and(|it| {

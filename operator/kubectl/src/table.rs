@@ -1,8 +1,6 @@
-//! Rows in columns, as kubectl prints them.
-//!
-//! Owns: how wide a column is.
+//! Formats tables in the style of kubectl.
 
-/// Three blanks between columns, and none at the end of a line.
+/// Formats a table with three spaces between columns and no trailing whitespace.
 pub(crate) fn table<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = head.map(|name| name.chars().count());
     for row in rows {

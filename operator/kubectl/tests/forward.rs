@@ -1,8 +1,7 @@
-//! A forwarded port, from the plugin through an API server to a pod.
+//! Tests port forwarding from the plugin through a mock API server to a pod.
 //!
-//! The API server here knows one pod, and speaks the protocol of forwarded ports as Kubernetes does (`v4.channel.k8s.io`, in its
-//! `pkg/kubelet/cri/streaming/portforward/websocket.go`): for each port a channel of data and one of errors, each begun by the
-//! server with the port's number.
+//! The mock implements Kubernetes' `v4.channel.k8s.io` protocol (`pkg/kubelet/cri/streaming/portforward/websocket.go`):
+//! each port has a data channel and an error channel, and the server starts each with the port number.
 
 use std::io;
 
@@ -27,12 +26,12 @@ use tokio_tungstenite::{
     tungstenite::{Message, handshake::derive_accept_key, protocol::Role},
 };
 
-/// A member, and a job that has ended and had the address before.
+/// A running member pod, and a finished job pod that had the same IP address.
 const PODS: &str = r#"{"kind":"PodList","apiVersion":"v1","metadata":{},"items":[
     {"metadata":{"name":"demo-0"},"status":{"phase":"Running","podIP":"10.0.0.7"}},
     {"metadata":{"name":"report-xyz"},"status":{"phase":"Succeeded","podIP":"10.0.0.7"}}]}"#;
 
-/// What the pod serves, whatever it is asked.
+/// The HTTP response that the pod sends to every request.
 const PAGE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 8\r\nconnection: close\r\n\r\nit leads";
 
 async fn answer(mut request: Request<Incoming>) -> http::Result<Response<Full<Bytes>>> {
@@ -58,7 +57,7 @@ async fn answer(mut request: Request<Incoming>) -> http::Result<Response<Full<By
         .body(Full::default())
 }
 
-/// Port 2381 is served; behind any other there is nobody.
+/// Serves `HTTP_RESPONSE` on port 2381, and reports "connection refused" for any other port.
 async fn serve_port<S>(mut socket: WebSocketStream<S>, port: u16)
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
@@ -82,7 +81,7 @@ where
     }
 }
 
-/// The pods of a cluster that is served on loopback.
+/// Starts the mock API server on loopback and returns a forwarder for its pods.
 async fn forward() -> io::Result<Forward> {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
     let address = listener.local_addr()?;
@@ -104,7 +103,7 @@ async fn a_page_of_a_member_is_read_by_the_address_of_its_pod() {
     let page = forward.page("10.0.0.7", 2381, "/metrics").await;
     assert_eq!(page.expect("a page"), "it leads");
     let stranger = forward.page("10.0.0.8", 2381, "/metrics").await;
-    let stranger = operator::causes::chain(&stranger.expect_err("nobody has it"));
+    let stranger = operator::causes::chain(&stranger.expect_err("an unknown address"));
     assert!(
         stranger.contains("no member of this namespace has the address 10.0.0.8"),
         "{stranger}"
@@ -125,6 +124,6 @@ async fn a_stream_carries_bytes_both_ways() {
 async fn why_a_port_is_not_reached_is_told_in_the_words_of_the_kubelet() {
     let forward = forward().await.expect("a server");
     let mut stream = forward.to_pod("demo-0", 2379).await.expect("a stream");
-    let ended = stream.read_u8().await.expect_err("nobody listens").to_string();
+    let ended = stream.read_u8().await.expect_err("a closed port").to_string();
     assert!(ended.contains("connection refused"), "{ended}");
 }

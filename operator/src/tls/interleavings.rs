@@ -1,8 +1,8 @@
-//! Whether all who run accept each other, in whatever order things happen.
+//! Property test: members and clients accept each other under any interleaving of restarts, delayed Secret updates and
+//! CA replacements.
 //!
-//! Owns: a small world of members that restart when they like, files that arrive late, and people who want another
-//! authority at any time.
-//! Always holds: files of a Secret are at most two minutes old, and lists of authorities as old as the member's start.
+//! The model assumes that mounted Secret files are at most two minutes old, and that a member reads its CA bundles only
+//! at startup.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,17 @@ const MEMBERS: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// The operator looks at the certificates.
+    /// The operator reconciles the certificates.
     Look,
-    /// Time passes.
+    /// The clock advances by this many seconds.
     Seconds(i64),
-    /// A member starts anew, with the list of now.
+    /// A member restarts and loads the current CA bundles.
     Restart(usize),
-    /// The files of a member are brought up to date, or those of the user after the last one.
+    /// The kubelet refreshes the Secret files of this member, or of the client if the index is `MEMBERS`.
     Arrive(usize),
-    /// Somebody deletes the Secret with the authorities.
+    /// The user deletes the CA Secret.
     AnotherAuthority,
-    /// All goes well for so many days.
+    /// Pending rotations finish, then this many days pass.
     Days(i64),
 }
 
@@ -45,11 +45,11 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
 struct Trust {
     now: Timestamp,
     signers: Signers,
-    /// What was in use, and since when.
+    /// Each generation of certificates, with the time at which it came into use.
     history: Vec<(Timestamp, InUse)>,
-    /// Which of them members have in their files, and the user.
+    /// Index into `history` of the Secret files mounted by each member and, last, by the client.
     files: [usize; MEMBERS + 1],
-    /// With which lists members have started.
+    /// Index into `history` of the CA bundles that each member started with.
     lists: [usize; MEMBERS],
     signed: BTreeMap<(String, String), bool>,
 }
@@ -146,7 +146,7 @@ impl Trust {
             for client in [&user.user, &operator.operator] {
                 assert!(self.accepts(&start.accepted, client), "a member refuses a client");
             }
-            // It is any of the others, and may be as far as this one.
+            // Includes the member itself, because any peer may be at the same generation.
             for other in members {
                 for shown in [&other.peer, &other.peer_client] {
                     let accepted = self.accepts(&start.peers_accepted, shown);

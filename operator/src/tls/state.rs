@@ -1,6 +1,4 @@
-//! What the rest of the operator goes by.
-//!
-//! Owns: the outcome of a look at a cluster's certificates.
+//! The result of reconciling a cluster's certificates, as used by the rest of the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,36 +6,36 @@ use jiff::Timestamp;
 
 use super::TlsClient;
 
-/// Certificates as they can be used now.
+/// The certificates that are currently usable for a cluster, and their status.
 #[derive(Clone, Debug, Default)]
 pub struct Certificates {
-    /// With what the operator connects to members that serve TLS.
+    /// The operator's TLS client for connecting to members.
     pub client: Option<TlsClient>,
-    /// Name of the list of those whom members are to trust, if they ask for certificates.
+    /// ID of the CA bundle that members should trust, if they require client certificates.
     pub accepted: Option<String>,
-    /// What is told of them; nothing where TLS is not used.
+    /// Certificate details for the cluster's status. `None` if TLS is not used.
     pub state: Option<CertificatesState>,
-    /// Users who have no certificate of their own, and why.
+    /// etcd users that have no certificate of their own, with the reason for each.
     pub users_without: BTreeMap<String, String>,
-    /// Whether somebody is about to sign one.
+    /// Whether the operator is waiting for an external issuer to sign a certificate.
     pub is_awaited: bool,
 }
 
-/// What users are told of certificates.
+/// Certificate details reported in the cluster's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificatesState {
-    /// When the one that members show ends.
+    /// Expiry time of the members' server certificate.
     pub not_after: Option<Timestamp>,
-    /// Why what is wanted cannot be used.
+    /// The reason why the requested certificates cannot be used.
     pub trouble: Option<String>,
-    /// What users should know of those that are in use.
+    /// A notice for users about the certificates in use.
     pub note: Option<String>,
-    /// Names of lists with which members have started that have nobody in them who signs now.
+    /// IDs of CA bundles that members started with and that contain no current CA.
     pub useless: BTreeSet<String>,
 }
 
 impl Certificates {
-    /// There are none, for this reason.
+    /// Returns a result with no usable certificates and `why` as the error.
     #[must_use]
     pub fn refused(why: String) -> Self {
         let state = CertificatesState {

@@ -1,9 +1,7 @@
-//! Who may do what in a cluster.
+//! Derives etcd's users and roles from a cluster's EtcdUser resources.
 //!
-//! Owns: what follows from its EtcdUsers for the users and roles of etcd.
-//! Always holds: each change follows from what etcd has, so whoever comes after a crash goes on; a user that somebody
-//! has made by hand is left alone. Whoever has the certificate that all applications share keeps access to everything
-//! when etcd begins to ask.
+//! Invariants: changes are computed from etcd's current state, so the operator can resume after a crash. Manually
+//! created users are left alone. The shared client certificate keeps full access when auth is enabled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,47 +11,47 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// Begin of the names of roles that the operator makes. One without its EtcdUser is deleted.
+/// Name prefix of the roles that the operator creates. Such a role is deleted when its EtcdUser is gone.
 const ROLE_PREFIX: &str = "etcd-operator/";
 
-/// Who may do everything, by etcd's rule; the operator comes as this one.
+/// etcd's superuser. The operator connects as this user.
 const ROOT: &str = "root";
-/// The name in the certificate that all applications share.
+/// Common name of the client certificate that all applications share.
 const SHARED: &str = "client";
 
-/// Users and roles as etcd has them.
+/// The users and roles that currently exist in etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
-    /// Whether it asks everybody who he is.
+    /// Whether etcd authentication is enabled.
     pub enabled: bool,
-    /// Permissions of the roles that the operator has made, by the user for whom.
+    /// Permissions of the roles that the operator created, by user name.
     pub roles: BTreeMap<String, Permissions>,
-    /// Every user with his roles.
+    /// The roles of every etcd user, by user name.
     pub users: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// What is to be done, in this order.
+/// The changes that bring etcd's users and roles to the desired state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// The changes.
+    /// The changes, in the order in which to apply them.
     pub changes: Vec<AccessChange>,
-    /// Users of this name were made by somebody else.
+    /// Desired user names that already exist in etcd but were not created by the operator.
     pub taken: BTreeSet<String>,
 }
 
-/// The name of a role that was made for a user, and for whom.
+/// Returns the user that an operator-managed role belongs to, or `None` for any other role.
 #[must_use]
 pub fn user_of_role(role: &str) -> Option<&str> {
     role.strip_prefix(ROLE_PREFIX)
 }
 
-/// Name of the role that is made for a user.
+/// Returns the name of the role that the operator creates for `user`.
 #[must_use]
 pub fn role_of(user: &str) -> String {
     [ROLE_PREFIX, user].concat()
 }
 
-/// What the EtcdUser may do.
+/// Returns the permissions that an EtcdUser grants, merging entries for the same keys.
 #[must_use]
 pub fn permissions(spec: &EtcdUserSpec) -> Permissions {
     let mut all = Permissions::new();
@@ -68,7 +66,7 @@ pub fn permissions(spec: &EtcdUserSpec) -> Permissions {
     all
 }
 
-/// The same in words.
+/// Describes an EtcdUser's permissions for its status, such as "may read /flags".
 #[must_use]
 pub fn in_words(spec: &EtcdUserSpec) -> String {
     let one = |permission: &KeyPermission| {
@@ -87,7 +85,7 @@ pub fn in_words(spec: &EtcdUserSpec) -> String {
     if all.is_empty() { "may do nothing".to_owned() } else { format!("may {}", all.join(", ")) }
 }
 
-/// What whoever makes such a user should know beside that, where a member runs this release.
+/// Returns warnings for the EtcdUser's status, given the etcd version that a member runs.
 #[must_use]
 pub fn caveats(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
     let mut all = Vec::new();
@@ -96,21 +94,23 @@ pub fn caveats(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
         runs.filter(|_| reads).and_then(|runs| Some((runs, runs.keeps_users_apart_from()?)))
     {
         all.push(format!(
-            "etcd {runs} also lets it watch the keys of others that come after those which it may read: set spec.version of the EtcdCluster to {better} or later"
+            "etcd {runs} also lets this user watch keys that sort after the ones it may read: \
+             set spec.version of the EtcdCluster to {better} or later"
         ));
     }
-    let json = "clients that speak JSON to etcd, such as Patroni and APISIX, have to log in with a password now, and show json.crt of the cluster's Secret for clients";
+    let json = "clients of etcd's JSON API, such as Patroni and APISIX, must now log in with a \
+         password and present json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }
 
-/// Whether it matters which roles this user has.
+/// Whether the operator needs to read this user's roles from etcd.
 #[must_use]
 pub fn concerns(user: &str, wanted: &BTreeMap<String, Permissions>, found: &Found) -> bool {
     [ROOT, SHARED].contains(&user) || wanted.contains_key(user) || found.roles.contains_key(user)
 }
 
-/// What is to be changed for these to be the users, by name.
+/// Computes the changes that turn the `found` users and roles into the `wanted` ones.
 #[must_use]
 pub fn changes(wanted: &BTreeMap<String, Permissions>, found: &Found) -> Changes {
     let mut next = Changes::default();
@@ -122,7 +122,7 @@ pub fn changes(wanted: &BTreeMap<String, Permissions>, found: &Found) -> Changes
         let everything = || [(Keys::starting_with(""), Access::ReadWrite)].into();
         let had = found.roles.get(SHARED).filter(|had| !had.is_empty());
         next.give(SHARED, &had.cloned().unwrap_or_else(everything), found);
-        // Whoever has made that user has his reasons.
+        // A manually created shared user is deliberate, so it is not reported as a conflict.
         next.taken.clear();
     }
     for (user, permissions) in wanted {
@@ -135,7 +135,7 @@ pub fn changes(wanted: &BTreeMap<String, Permissions>, found: &Found) -> Changes
     next
 }
 
-/// Whether etcd asks everybody who he is because the operator has told it to.
+/// Whether etcd authentication is on and the operator enabled it.
 #[must_use]
 pub fn is_ours(found: &Found) -> bool {
     found.enabled && found.roles.contains_key(SHARED)
@@ -144,7 +144,7 @@ pub fn is_ours(found: &Found) -> bool {
 impl Changes {
     fn give(&mut self, user: &str, permissions: &Permissions, found: &Found) {
         let (role, has) = (role_of(user), found.roles.get(user));
-        // A crash may have left a role whose user has not got it yet.
+        // After a crash, the role may exist without having been granted to its user.
         let is_ours =
             |roles: &BTreeSet<String>| roles.contains(&role) || roles.is_empty() && has.is_some();
         if !found.users.get(user).is_none_or(is_ours) {
@@ -179,7 +179,7 @@ impl Changes {
         }
     }
 
-    /// The role goes last: it tells whose the user was.
+    /// Deletes a user and its role. The role goes last because it marks the user as operator-managed.
     fn forget(&mut self, user: &str, found: &Found) {
         let role = role_of(user);
         let roles = found.users.get(user);
@@ -190,7 +190,7 @@ impl Changes {
     }
 }
 
-/// What these EtcdUsers may do, by name.
+/// Returns the permissions of these EtcdUsers, by user name.
 pub fn wanted<'a>(users: impl IntoIterator<Item = &'a EtcdUser>) -> BTreeMap<String, Permissions> {
     let users = users.into_iter();
     let named = users.filter_map(|it| Some((it.metadata.name.clone()?, permissions(&it.spec))));

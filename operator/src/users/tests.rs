@@ -1,10 +1,10 @@
-//! Changes of users and roles, on an etcd that is a few lines.
+//! Tests user and role changes against a minimal model of etcd's auth store.
 
 use proptest::{prelude::*, test_runner::RngSeed};
 
 use super::*;
 
-/// What etcd makes of a change (`server/auth/store.go`); an error is one that it would answer.
+/// Applies a change as etcd does (`server/auth/store.go`), returning the error that etcd would return.
 fn apply(etcd: &mut Found, change: &AccessChange) -> Result<(), &'static str> {
     let ours = |role: &str| user_of_role(role).map(str::to_owned);
     match change {
@@ -85,7 +85,7 @@ fn when_etcd_begins_to_ask_the_shared_certificate_keeps_access_to_everything() {
     assert_eq!(etcd.roles.get("billing"), wanted.get("billing"));
     assert_eq!(changes(&wanted, &etcd), Changes::default(), "settled");
     let without = done(etcd, &BTreeMap::new());
-    assert!(without.enabled, "who was deleted must not get in again");
+    assert!(without.enabled, "a deleted user must not regain access");
     assert!(!without.users.contains_key("billing") && without.users.contains_key(SHARED));
 }
 
@@ -159,7 +159,7 @@ proptest! {
         ..ProptestConfig::default()
     })]
 
-    /// The operator may die after any change, and the EtcdUsers may be others by the time the next one comes.
+    /// The operator may crash after any change, and the EtcdUsers may change before it restarts.
     #[test]
     fn whoever_comes_after_a_crash_ends_with_the_same(
         edits in proptest::collection::vec((some_users(), 0_usize..12), 1..4),

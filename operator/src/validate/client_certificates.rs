@@ -1,9 +1,7 @@
-//! Certificates that clients have to show for as long as somebody is known by his.
+//! Keeps client certificates required while etcd authenticates any EtcdUser by certificate.
 //!
-//! Owns: whether the spec's word on that can be followed yet.
-//! Always holds: nobody whom etcd knows by a certificate is locked out by an edit, nor by an operator that has just
-//! started. What another operator has begun is not taken back.
-//! Deliberately does not know: what etcd is told of users.
+//! Invariants: neither a spec edit nor a newly started operator locks out such a user. A rollout that a previous
+//! operator process started is not reverted.
 
 use std::sync::Arc;
 
@@ -17,7 +15,7 @@ use crate::{
     resources::tls,
 };
 
-/// Has clients show certificates for as long as somebody is known by his.
+/// Overrides the spec to keep requiring client certificates while any EtcdUser depends on them.
 pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
     if desired.deleting || desired.asks_for_certificates() {
         return;
@@ -26,10 +24,12 @@ pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
         return;
     }
     let why = match facts.users {
-        // Whoever has begun to let them come without had read the users. To take that back would have members start
-        // with a configuration that is not that of their pods.
+        // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
+        // configuration that does not match their pods.
         None if facts.live.stateful_set.as_ref().is_some_and(|set| !asks(set)) => return,
-        None => "the operator has not read the EtcdUsers yet, who would be locked out; if this lasts, install the CustomResourceDefinitions and the ClusterRole of this release".to_owned(),
+        None => "the operator has not read the EtcdUsers yet, and the change could lock them out; \
+             if this persists, install the CRDs and the ClusterRole of this release"
+            .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();
             let knows = |user: &&Arc<EtcdUser>| {
@@ -41,7 +41,10 @@ pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
                 return;
             }
             let names = names.join(", ");
-            format!("etcd knows EtcdUser {names} by certificates only: delete it before spec.tls lets clients come without")
+            format!(
+                "EtcdUser {names} authenticates by certificate only: delete it before making \
+                 client certificates optional in spec.tls"
+            )
         }
     };
     let tls = desired.tls.get_or_insert_with(|| Tls {
@@ -55,7 +58,7 @@ pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
     (tls.mode, tls.client_certificates, tls.kept) = (TlsMode::Required, true, Some(why));
 }
 
-/// Whether pods that are made from now on want to see certificates.
+/// Whether the StatefulSet's pod template has the TLS mode `Required`.
 fn asks(set: &StatefulSet) -> bool {
     let template = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
     let annotations = template.and_then(|it| it.annotations.as_ref());
@@ -73,7 +76,7 @@ mod tests {
         validate::{MemberSetup, desired, followed},
     };
 
-    /// Whether members go on asking for certificates, of a cluster that does without them and has not read the users.
+    /// Whether members keep requiring certificates when the spec disables TLS and the EtcdUsers have not been read yet.
     fn asks_on(template: &Value) -> bool {
         let cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
@@ -103,7 +106,7 @@ mod tests {
 
     #[test]
     fn who_has_read_no_users_yet_takes_nothing_back() {
-        assert!(asks_on(&json!({tls::MODE: "Required"})), "nobody has begun");
-        assert!(!asks_on(&json!({})), "somebody has, who had read them");
+        assert!(asks_on(&json!({tls::MODE: "Required"})), "the rollout has not started");
+        assert!(!asks_on(&json!({})), "an operator that had read the users started the rollout");
     }
 }

@@ -1,8 +1,7 @@
-//! Which defaults a cluster began with.
+//! Determines the set of defaults that a cluster was created with, and applies it.
 //!
-//! Owns: finding that out, and what follows for its members.
-//! Always holds: a cluster that does not say is one of the first builds, which had those of etcd. That caches show
-//! nothing of a cluster that runs does not say so: they may be behind.
+//! A cluster without the defaults annotation dates from the earliest releases, which used etcd's own defaults. An
+//! object missing from the caches proves nothing, because they may be stale.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
@@ -19,7 +18,7 @@ use crate::{
 /// Marks etcd's own defaults on a PVC, where a missing annotation only means that an earlier release created it.
 const ETCD_DEFAULTS: &str = "etcd";
 
-/// Adds what the spec leaves out.
+/// Fills in the settings that the spec omits, and records the defaults in the PVC annotations.
 pub(super) fn complete(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
     if let Some(image) = image_in_use(cluster, desired, live) {
         desired.image = image;
@@ -47,8 +46,8 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     earlier.fold(desired.storage_size.clone(), |one, other| quantity::larger(&one, &other).clone())
 }
 
-/// What members go on with where the spec asks for a version that is refused: its registry may name releases in a way
-/// of its own.
+/// Returns the StatefulSet's current image if the requested version is rejected. The image cannot be derived from the
+/// version, because the registry may use its own tag format.
 fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) -> Option<String> {
     let spec = &cluster.spec;
     let is_another = release(&spec.image).is_some_and(|it| it.to_string() != spec.version);
@@ -63,7 +62,7 @@ fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) ->
     is_it.then_some(image)
 }
 
-/// The StatefulSet and the ConfigMap may have been deleted by hand, or with their cluster. The PVCs outlive them.
+/// Reads the cluster's defaults from its StatefulSet, ConfigMap or PVCs. The PVCs remain if the other two are deleted.
 fn defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
@@ -81,15 +80,15 @@ fn defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
     }
 }
 
-/// Whether a cluster is to join one that runs, or has begun to.
+/// Whether the cluster is about to join an existing etcd cluster, or is joining one.
 fn joins(cluster: &EtcdCluster) -> bool {
     let is_told = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     let status = cluster.status.as_ref();
     is_told && (!cluster.has_begun() || status.is_some_and(|it| it.guest))
 }
 
-/// Bytes that a volume has for sure: the wanted size counts once there is a volume that has it, and one that was wanted
-/// before for as long as there is: volumes do not shrink.
+/// Returns the volume size in bytes that the quota can rely on. A new size counts once a volume has reached it. An
+/// earlier, larger size keeps counting, because volumes do not shrink.
 fn volume(desired: &Desired, live: &LiveObjects) -> i128 {
     let wanted = quantity::units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {
@@ -135,13 +134,13 @@ mod tests {
         desired
     }
 
-    /// The quota with these objects there, in MiB.
+    /// Returns the backend quota in MiB, given these live objects.
     fn quota(cluster: &EtcdCluster, live: &LiveObjects) -> Option<i64> {
         let options = completed(cluster, live).options;
         options.quota_backend_bytes.map(|bytes| bytes >> 20)
     }
 
-    /// The objects of a cluster that began with these defaults.
+    /// Builds the StatefulSet and ConfigMap of a cluster created with `defaults`.
     fn objects(cluster: &EtcdCluster, defaults: Defaults) -> LiveObjects {
         let mut desired = validate(cluster, "cluster.local").expect("a spec");
         desired.defaults = defaults;
@@ -159,7 +158,7 @@ mod tests {
         let (new, begun) = (cluster(json!({})), cluster(json!({"clusterID": "c"})));
         let nothing = LiveObjects::default();
         assert_eq!(quota(&new, &nothing), Some(256));
-        assert_eq!(quota(&begun, &nothing), None, "nobody can tell any more");
+        assert_eq!(quota(&begun, &nothing), None, "the defaults are no longer recorded");
         let early = objects(&begun, Defaults::Etcd);
         assert_eq!((quota(&new, &early), quota(&begun, &early)), (None, None));
         let mut later = objects(&begun, Defaults::Lasting);

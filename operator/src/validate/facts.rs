@@ -1,7 +1,6 @@
-//! What is wanted of a cluster: what its spec says, as far as the cluster is ready for it.
+//! Builds [`Desired`] from a cluster's spec and current state. The controller and `operator explain` both use it.
 //!
-//! Owns: the one way from a spec to [`Desired`], which the controller and `operator explain` go alike.
-//! Always holds: it is a function of its arguments. The hash of all that members get is made last.
+//! Invariants: the result depends only on the arguments. The template hash is computed last.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -25,16 +24,16 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// How members are set up. Members have the last word on it; until they are asked, the status has.
+/// The members' current configuration. It comes from the status until the members themselves have been queried.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberSetup {
-    /// The domain that they have their names in.
+    /// The Kubernetes cluster domain in the members' DNS names.
     pub(crate) domain: String,
-    /// How they reach each other; None before a cluster has begun.
+    /// Whether peer connections use TLS. `None` before bootstrap.
     pub(crate) peers: Option<PeerConnections>,
-    /// Whether their databases are ready for the earlier minor release that is wanted.
+    /// Whether the members' databases are ready for the requested minor version downgrade.
     pub(crate) may_go_back: bool,
-    /// The release that they stay on during a repair, although the spec names another.
+    /// The etcd release that members keep during a repair, even though the spec names another.
     pub(crate) held: Option<Release>,
 }
 
@@ -46,7 +45,7 @@ pub(crate) struct Release {
 }
 
 impl MemberSetup {
-    /// What the status says. A new cluster gets its names in this domain.
+    /// Reads the setup from the cluster's status. `domain` applies only to a new cluster.
     pub(crate) fn recorded(cluster: &EtcdCluster, domain: &str) -> Self {
         let status = cluster.status.as_ref();
         let told = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
@@ -60,22 +59,22 @@ impl MemberSetup {
     }
 }
 
-/// All that decides beside the spec.
+/// The inputs other than the spec that determine [`Desired`].
 pub(crate) struct Facts<'a> {
     pub(crate) setup: &'a MemberSetup,
-    /// The objects of the cluster.
+    /// The cluster's Kubernetes objects.
     pub(crate) live: &'a LiveObjects,
     pub(crate) pods: &'a BTreeMap<u32, PodView>,
-    /// Its users; None while nobody has read them.
+    /// The cluster's EtcdUsers, or `None` if the operator has not read them yet.
     pub(crate) users: Option<&'a [Arc<EtcdUser>]>,
-    /// Its certificates; None while nobody has looked after them.
+    /// The cluster's certificates, or `None` if they have not been reconciled yet.
     pub(crate) certificates: Option<&'a Certificates>,
 }
 
-/// What is wanted.
+/// Computes the desired state of a cluster from its last valid spec and its current state.
 ///
 /// # Errors
-/// When the cluster cannot begin like that.
+/// Fails if the spec is invalid, or if the cluster needs certificates that are unavailable.
 pub(crate) fn desired(followed: &Followed<'_>, facts: &Facts<'_>) -> Result<Desired, Invalid> {
     let (cluster, setup) = (&*followed.cluster, facts.setup);
     let mut desired = followed.tell(checked(cluster, &setup.domain)?);
@@ -93,8 +92,8 @@ pub(crate) fn desired(followed: &Followed<'_>, facts: &Facts<'_>) -> Result<Desi
         desired.accepted.clone_from(&certificates.accepted);
     }
     let over_tls = desired.tls.is_some();
-    // Nobody knows yet how members of a new cluster reach each other, so they do as they are to.
-    // Those that are to be joined do without TLS; see `plan/join.rs`.
+    // A new cluster has no recorded peer mode, so the spec decides. A cluster that joins an existing one uses plaintext
+    // peer connections; see `plan/join.rs`.
     let joins = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     desired.has_others = joins && !cluster.has_begun() || has_others(cluster, &desired);
     let wanted = if over_tls && !joins { PeerConnections::Secure } else { PeerConnections::Plain };
@@ -111,7 +110,8 @@ fn has_others(cluster: &EtcdCluster, desired: &Desired) -> bool {
     members.into_iter().any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
 }
 
-/// A cluster that runs without certificates goes on without; one that has yet to begin waits for them.
+/// Allows a cluster that already runs without TLS to continue without certificates. Any other cluster must wait for
+/// them.
 fn may_do_without(cluster: &EtcdCluster, certificates: &Certificates) -> Result<(), Invalid> {
     let status = cluster.status.as_ref();
     if status.is_some_and(|it| it.cluster_id.is_some() && it.tls.is_none()) {
@@ -127,15 +127,16 @@ fn may_do_without(cluster: &EtcdCluster, certificates: &Certificates) -> Result<
     })
 }
 
-/// How members reached each other whose volumes a cluster goes on with.
+/// Returns the peer TLS mode of the earlier cluster whose volumes this cluster adopts.
 fn taken_over_peers(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
     let data = claims.find_map(|claim| claim.annotations().get(DATA_OF)?.parse::<DataOf>().ok())?;
     Some(if data.over_tls { PeerConnections::Secure } else { PeerConnections::Plain })
 }
 
-/// Rejects mistakes that earlier releases accepted, unless `last_valid_spec` already has them. Without that exception, an
-/// operator upgrade would leave a running cluster with no valid spec, and the operator would stop repairing it.
+/// Rejects spec errors that earlier releases accepted, unless `last_valid_spec` already has them. Without that
+/// exception, an operator upgrade would leave a running cluster with no valid spec, and the operator would stop
+/// repairing it.
 pub(super) fn check_new_mistakes(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,

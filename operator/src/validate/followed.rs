@@ -1,10 +1,8 @@
-//! Which spec a cluster follows: the one that is written, or what it went by before.
+//! Records the last valid spec in a StatefulSet annotation, and falls back to it when the current spec is invalid or
+//! was pruned.
 //!
-//! Owns: noting down at the StatefulSet what was followed last, and going on with that where the spec cannot be
-//! followed, or has lost fields that nobody took out.
-//! Always holds: a typo changes nothing in a cluster that runs, which is looked after as before. An older
-//! CustomResourceDefinition drops the fields that it does not know from every object; that switches neither TLS nor
-//! backups off. Only a typo beside a new wish for encryption holds backups up.
+//! Invariants: an invalid edit changes nothing in a running cluster. Fields pruned by an older CRD disable neither TLS
+//! nor backups. Backups pause only if an invalid spec also newly requests encryption.
 
 use std::borrow::Cow;
 
@@ -21,31 +19,31 @@ use crate::{
     resources::FOLLOWED_ANNOTATION,
 };
 
-/// Fields that an earlier release did not have, and that a cluster is not to lose in silence. A backup to begin with is
-/// none of them: it counts once.
+/// Spec fields that an older CRD prunes and that are restored from the last valid spec. `bootstrap` is not listed
+/// because it applies only once.
 const NOT_LOST: [&str; 6] =
     ["tls", "networkPolicy", "backup", "defragmentation", "maintenance", "clientService"];
 
-/// What is noted down.
+/// The JSON content of the `followed-spec` annotation.
 #[derive(Serialize, Deserialize)]
 struct Note {
     generation: Option<i64>,
-    /// Fields of it that the object has lost.
+    /// Fields of `spec` that an older CRD pruned from the EtcdCluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost: Vec<String>,
     spec: Map<String, Value>,
 }
 
-/// A cluster with the spec that it follows.
+/// An EtcdCluster with the last valid spec, which may be its current one.
 pub(crate) struct Followed<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
-    /// Why that is not the one that is written.
+    /// The reason why this spec differs from the one in the EtcdCluster.
     why: Option<String>,
     note: Option<String>,
 }
 
 impl Followed<'_> {
-    /// The same with what is to be told and noted down.
+    /// Adds the fallback reason and the `followed-spec` annotation value to `desired`.
     pub(super) fn tell(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
@@ -53,10 +51,10 @@ impl Followed<'_> {
     }
 }
 
-/// What the cluster follows.
+/// Returns the cluster with its current spec if that is valid, or else with the last valid one.
 ///
 /// # Errors
-/// When its spec cannot be followed, and nothing is known of an earlier one.
+/// Fails if the spec is invalid and no earlier valid spec is recorded.
 pub(crate) fn followed<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
@@ -73,24 +71,25 @@ pub(crate) fn followed<'a>(
             let earlier = earlier.filter(|it| checked(it, DEFAULT_DOMAIN).is_ok());
             let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
             if cluster.spec.storage.retention_policy == RetentionPolicy::Retain {
-                // Also where that is what is read for a word that cannot be: volumes that are kept can still be deleted.
+                // An unrecognized policy also parses as `Retain`. That is the safe choice: retained volumes can still
+                // be deleted.
                 earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
             }
             let mut earlier = with_recipients_of(&cluster.spec, &earlier).unwrap_or(earlier);
             let but = match withhold_plain_text(&cluster.spec, &mut earlier.spec) {
-                true => ", but nothing is backed up, since it would not be encrypted",
+                true => ", but backups are suspended because they would not be encrypted",
                 false => "",
             };
             Ok(Followed {
                 cluster: Cow::Owned(earlier),
-                why: Some(format!("{invalid}; the cluster goes on as it was before{but}")),
+                why: Some(format!("{invalid}; the cluster keeps its last valid spec{but}")),
                 note: text.cloned(),
             })
         }
     }
 }
 
-/// The earlier cluster with the recipients that are written now, if the mistake is elsewhere.
+/// Returns `earlier` with the encryption recipients of the current spec, unless the spec's errors affect backups.
 fn with_recipients_of(written: &EtcdClusterSpec, earlier: &EtcdCluster) -> Option<EtcdCluster> {
     let is_clear =
         !written.encryption_unclear && !written.refused.iter().any(SpecError::affects_backups);
@@ -100,8 +99,8 @@ fn with_recipients_of(written: &EtcdClusterSpec, earlier: &EtcdCluster) -> Optio
     checked(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Whoever has asked for encryption may write secrets from then on, and an upload cannot be taken back. Whether the earlier
-/// spec would have stored them as they are.
+/// Suspends backups if the invalid spec requests encryption and `earlier` does not, and returns whether it did. The
+/// user may already be writing secrets, and an unencrypted upload cannot be undone.
 fn withhold_plain_text(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
@@ -113,14 +112,14 @@ fn withhold_plain_text(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec)
     withholds
 }
 
-/// A cluster as its backups go by it.
+/// An EtcdCluster with the spec that applies to its backups.
 pub(crate) struct BackedUp<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
-    /// Whether it is known which backups nobody wants any more.
+    /// Whether the retention settings are valid, so that expired backups can be deleted.
     pub(crate) may_prune: bool,
 }
 
-/// What backups of the cluster go by. While it is unclear which ones are to be kept, all are.
+/// Returns the spec that applies to the cluster's backups. Pruning is off while the retention settings are in doubt.
 pub(crate) fn for_backups<'a>(cluster: &'a EtcdCluster, set: Option<&StatefulSet>) -> BackedUp<'a> {
     let mut refused = cluster.spec.refused.iter();
     let is_clear = !refused.any(SpecError::affects_backups);
@@ -161,8 +160,8 @@ fn with_what_was_lost(cluster: &EtcdCluster, last: Option<Note>) -> Followed<'_>
     }
 }
 
-/// Whether the object has been through a definition of the first release, which drops this field of the status as well.
-/// It is there in every cluster that has volumes.
+/// Whether the first release's CRD has pruned this object. That CRD also prunes `status.retentionPolicy`, which every
+/// bootstrapped cluster has.
 fn was_dropped(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())
@@ -176,7 +175,8 @@ fn in_words(lost: &[String]) -> String {
         ""
     };
     format!(
-        "an older CustomResourceDefinition has dropped {}, and nobody has taken that out: the cluster keeps it; write it into the spec again{off}",
+        "an older CRD pruned {} from the spec; the cluster keeps the previous settings; add \
+         them to the spec again{off}",
         fields.join(" and ")
     )
 }
@@ -205,7 +205,7 @@ mod tests {
         .expect("a cluster")
     }
 
-    /// The StatefulSet of a cluster that follows this.
+    /// Builds the StatefulSet for `cluster`, including its `followed-spec` annotation.
     fn set(cluster: &EtcdCluster, before: Option<&StatefulSet>) -> StatefulSet {
         let followed = followed(cluster, before).expect("a spec");
         let desired = validate(&followed.cluster, DEFAULT_DOMAIN).expect("a spec");
@@ -224,12 +224,12 @@ mod tests {
             json!({"size": 3, "options": {"snapshotCount": "many"}}),
         ] {
             let wrong = cluster(2, wrong);
-            assert!(followed(&wrong, None).is_err(), "nothing to go on with");
-            let followed = followed(&wrong, Some(&before)).expect("a spec to go on with");
+            assert!(followed(&wrong, None).is_err(), "no earlier spec is recorded");
+            let followed = followed(&wrong, Some(&before)).expect("the last valid spec");
             assert_eq!(followed.cluster.spec.size, 5);
             assert!(followed.cluster.spec.tls.is_some());
             let why = followed.why.expect("a reason");
-            assert!(why.contains("spec.") && why.contains("goes on"), "{why}");
+            assert!(why.contains("spec.") && why.contains("last valid spec"), "{why}");
         }
     }
 
@@ -239,7 +239,7 @@ mod tests {
         let before = set(&cluster(1, policy("Delete")), None);
         let goes_by = |spec: Value| {
             let cluster = cluster(2, spec);
-            let followed = followed(&cluster, Some(&before)).expect("a spec to go on with");
+            let followed = followed(&cluster, Some(&before)).expect("the last valid spec");
             followed.cluster.spec.storage.retention_policy
         };
         for word in ["Retain", "retain", "Keep"] {
@@ -289,12 +289,12 @@ mod tests {
         };
         assert!(!has_tls(&cluster(2, json!({"size": 3})), &before), "an edit");
         let dropped = cluster(1, json!({"size": 3}));
-        assert!(has_tls(&dropped, &before), "nobody has edited it");
+        assert!(has_tls(&dropped, &before), "pruned without an edit");
         let since = set(&dropped, Some(&before));
         assert!(has_tls(&cluster(2, json!({"size": 5})), &since), "scaled since");
         let mut edited = cluster(7, json!({"size": 5}));
         edited.status.as_mut().expect("a status").retention_policy = None;
-        assert!(has_tls(&edited, &before), "edited while the definition was old");
+        assert!(has_tls(&edited, &before), "edited under the old CRD");
         let off = json!({"size": 3, "tls": {"mode": "Disabled"}});
         let off = cluster(3, off);
         let off = followed(&off, Some(&since)).expect("a spec").cluster;

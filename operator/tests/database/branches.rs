@@ -1,5 +1,5 @@
-//! Pages that lead to others: none leads to a single one. bbolt never writes such a page, and panics when the page below it
-//! is emptied.
+//! Tests that every branch page has at least two children. bbolt never writes a branch with one child, and panics when
+//! that child is emptied.
 
 use bytes::Bytes;
 use operator::database::{Edit, Revision, Writer};
@@ -18,7 +18,7 @@ fn u16_at(bytes: &[u8], at: usize) -> u16 {
     u16::from_le_bytes([bytes[at], bytes[at + 1]])
 }
 
-/// How many pages each page leads to that leads to others.
+/// Returns the number of children of each branch page in the file.
 fn branches(file: &[u8], page_size: usize) -> Vec<u16> {
     let (mut page, mut found) = (2, Vec::new());
     while page * page_size < file.len() {
@@ -31,7 +31,7 @@ fn branches(file: &[u8], page_size: usize) -> Vec<u16> {
     found
 }
 
-/// A tree with so many leaves: two rows do not fit onto one.
+/// Builds a file whose `key` bucket has this many leaf pages, with one row each.
 fn with_leaves(leaves: i64, page_size: u32, key: impl Fn(i64) -> Bytes) -> Vec<u8> {
     let mut writer = Writer::new(page_size);
     for row in 0..leaves {
@@ -49,7 +49,7 @@ fn revision_key(main: i64) -> Bytes {
 
 #[test]
 fn no_page_leads_to_a_single_one() {
-    // With small pages, there are three levels of them.
+    // Small pages give three levels of branch pages.
     let small = (2..600).map(|leaves| (512, leaves));
     let usual = [123, 124, 125, 246, 247, 248, 370].map(|leaves| (4096, leaves));
     for (page_size, leaves) in small.chain(usual) {
@@ -76,7 +76,7 @@ async fn etcd_compacts_what_the_last_page_has_and_starts_again() {
         let (port, peer) = (free_port(), free_port());
         let member = Member::start(&release, &folder.path().join("first"), port, peer).await;
         let mut client = member.client(None).await;
-        // One leaf for each: one more than a page can lead to.
+        // Each put fills one leaf, and 124 leaves are one more than a branch page can hold.
         for _ in 0..124 {
             let put = client.put("k", vec![b'v'; 2100], None).await;
             put.expect("a put");
@@ -94,6 +94,6 @@ async fn etcd_compacts_what_the_last_page_has_and_starts_again() {
             let read = client.get("k", None).await.expect("a read");
             assert_eq!(read.kvs()[0].value(), b"small");
         }
-        println!("{}: compacted, and started again", release.name);
+        println!("{}: compacted and restarted", release.name);
     }
 }

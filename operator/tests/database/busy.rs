@@ -1,4 +1,4 @@
-//! Continuous backup of a real etcd that outruns every full backup.
+//! Tests continuous backup of a real etcd that advances so fast that every full backup is stale when it completes.
 
 use std::time::Duration;
 
@@ -32,7 +32,8 @@ async fn is_ready(port: u16) -> bool {
     status.ends_with(b"200")
 }
 
-/// `outrun` runs between the snapshot of each backup and the end of its upload.
+/// Asserts that the log becomes restorable although `outrun` advances etcd between each backup's snapshot and the end
+/// of its upload.
 async fn converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
     let Some(release) = releases().into_iter().next() else { return };
     let data = tempfile::tempdir().expect("a folder");
@@ -69,7 +70,7 @@ async fn converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
         }
     };
     tokio::time::timeout(Duration::from_secs(30), ready).await.expect("it becomes ready");
-    restarted.end().await.expect("it ends well");
+    restarted.end().await.expect("a clean exit");
     let fetch = ["fetch", "--version", "3.6.0", "--data-dir", "new", "--cluster", "shop/demo"];
     let restored = folders.run("größe", &fetch).await.expect("the latest state");
     assert_eq!(restored["reached"]["revision"], last);

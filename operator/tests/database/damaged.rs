@@ -1,4 +1,4 @@
-//! Files that are damaged or cut: an error, and no panic.
+//! Tests that corrupt or truncated database files cause errors, not panics.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::{FILE, recordings};
 
-/// Whether all that is done with a file ends, in whichever way.
+/// Whether the file can be opened, hashed and rewritten without an error.
 async fn is_readable(bytes: Vec<u8>) -> bool {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from(FILE);
@@ -29,7 +29,7 @@ async fn a_file_that_is_cut_is_refused() {
         for length in (0..snapshot.len()).step_by(509) {
             let read = is_readable(snapshot[..length].to_vec());
             let read = tokio::time::timeout(Duration::from_secs(60), read).await;
-            let is_readable = read.expect("an end");
+            let is_readable = read.expect("no timeout");
             // Free pages may be at the end.
             assert!(!is_readable || length > snapshot.len() / 4, "{name}: {length}");
         }
@@ -44,13 +44,13 @@ async fn damage_ends_in_an_error_or_in_other_values_and_never_in_a_panic() {
             let mut damaged = snapshot.clone();
             for _ in 0..random.usize(1..4) {
                 let page = random.usize(0..damaged.len() / 4096) * 4096;
-                // What leads to others stands at the beginning of each page.
+                // Page headers and child pointers are at the start of each page, so corrupt that part more often.
                 let length = if random.bool() { 64 } else { 4096 };
                 let at = page + random.usize(0..length);
                 damaged[at] = random.u8(..);
             }
             let read = tokio::time::timeout(Duration::from_secs(60), is_readable(damaged)).await;
-            read.expect("an end");
+            read.expect("no timeout");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Following a real etcd: its log has every write, whoever follows it and whatever ends them.
+//! Tests the log archiver against a real etcd: the log has every write, however archivers start, overlap and stop.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,7 +15,7 @@ use super::{
     stores::{Folders, back_up},
 };
 
-/// An agent that follows a member until it is told to end.
+/// A log archiver agent that watches a member until it is stopped.
 pub struct Follower {
     end: watch::Sender<bool>,
     work: JoinHandle<Result<Value, String>>,
@@ -41,26 +41,26 @@ impl Follower {
         Self { end, work: tokio::spawn(work) }
     }
 
-    /// Tells it to end, and waits until it has stored what it had heard.
+    /// Stops the archiver gracefully and waits until it has stored the writes that it received.
     pub async fn end(self) -> Result<Value, String> {
         self.end.send_replace(true);
         self.words().await
     }
 
-    /// Waits until it ends by itself.
+    /// Waits for the archiver to exit and returns its result.
     pub async fn words(self) -> Result<Value, String> {
         let ended = tokio::time::timeout(Duration::from_secs(100), self.work).await;
         ended.expect("it ends").expect("no panic")
     }
 
-    /// As `kill -9` would.
+    /// Aborts the archiver without cleanup, as `kill -9` would.
     pub async fn kill(self) {
         self.work.abort();
         let _ = self.work.await;
     }
 }
 
-/// Names of the files of the log, and the lines in them.
+/// Returns the lines of each log file, by file name.
 async fn log(folders: &Folders) -> BTreeMap<String, Vec<Value>> {
     let files: Vec<_> = folders.store.list(None).try_collect().await.expect("a list");
     let mut found = BTreeMap::new();
@@ -77,7 +77,7 @@ async fn log(folders: &Folders) -> BTreeMap<String, Vec<Value>> {
     found
 }
 
-/// Waits until everything up to a revision is in the store.
+/// Waits until the log in the store reaches `revision`.
 pub async fn stored(folders: &Folders, revision: i64) {
     let is_there = async || {
         let files: Vec<_> = folders.store.list(None).try_collect().await.expect("a list");
@@ -95,7 +95,7 @@ pub async fn stored(folders: &Folders, revision: i64) {
     tokio::time::timeout(Duration::from_secs(60), wait).await.expect("it is stored");
 }
 
-/// Every key with its value, as somebody has it who has heard of every write.
+/// Replays the log and returns the resulting keys and values.
 fn replayed(log: &BTreeMap<String, Vec<Value>>) -> BTreeMap<String, Value> {
     let writes = log.values().flatten().filter(|line| line["kv"].is_object());
     let mut keys = BTreeMap::new();
@@ -109,7 +109,7 @@ fn replayed(log: &BTreeMap<String, Vec<Value>>) -> BTreeMap<String, Value> {
     keys
 }
 
-/// What the member itself says.
+/// Reads all keys from the member, in the log's JSON format.
 async fn told(client: &mut Client) -> BTreeMap<String, Value> {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let all = client.get("", Some(GetOptions::new().with_all_keys())).await.expect("all keys");
@@ -138,7 +138,7 @@ async fn the_log_has_every_write_whoever_follows() {
         let mut client = member.client(None).await;
         let folders = Folders::new();
         let refused = Follower::start(&folders, member.port).words().await;
-        let refused = refused.expect_err("there is nothing to go on from");
+        let refused = refused.expect_err("no full backup exists yet");
         assert!(refused.starts_with("a full backup is needed: the store has none"), "{refused}");
         back_up(&folders, member.port, "b", "2026-12-24T06:00:00Z", &[]).await;
 
@@ -147,18 +147,18 @@ async fn the_log_has_every_write_whoever_follows() {
         write(&mut client, &mut random, 300, 1_400_000).await;
         let now = revision(&mut client).await;
         stored(&folders, now).await;
-        // One is killed in the middle, while another one follows as well.
+        // Kill one archiver midway while a second one is running.
         write(&mut client, &mut random, 100, 3000).await;
         let second = Follower::start(&folders, member.port);
         write(&mut client, &mut random, 100, 3000).await;
         first.kill().await;
         write(&mut client, &mut random, 100, 3000).await;
-        // What was heard when it is told to end is stored, whatever the interval.
+        // On a graceful stop, received writes are stored without waiting for the interval.
         assert_eq!(second.end().await, Ok(Value::Null));
         let found = log(&folders).await;
         assert_eq!(replayed(&found), told(&mut client).await, "{}", release.name);
 
-        // Nobody follows, and history goes as far as the log has it, and then further.
+        // With no archiver running, compact up to the end of the log, and later beyond it.
         let now = revision(&mut client).await;
         compact(&mut client, now).await;
         let third = Follower::start(&folders, member.port);
@@ -176,7 +176,7 @@ async fn the_log_has_every_write_whoever_follows() {
         write(&mut client, &mut random, 20, 30).await;
         let now = revision(&mut client).await;
         stored(&folders, now).await;
-        fourth.end().await.expect("it goes on");
+        fourth.end().await.expect("archiving resumes");
         println!("{}: {} files", release.name, log(&folders).await.len());
     }
 }
@@ -209,9 +209,9 @@ async fn tells_histories_apart(more: &'static [&str]) {
         let mut client = member.client(None).await;
         let follower = Follower::start_with(&folders, port, more);
         client.put("k", "here", None).await.expect("a put");
-        follower.end().await.expect("it follows");
+        follower.end().await.expect("a clean exit");
         drop(member);
-        // The same cluster without its last write: its number is given to another one.
+        // Restart the cluster without its last write, so that a different write gets the same revision.
         let member = Member::start(&release, &copy, port, peer).await;
         let mut client = member.client(None).await;
         let refused = Follower::start_with(&folders, port, more).words().await;
@@ -237,7 +237,8 @@ fn copy_folder(from: &std::path::Path, to: &std::path::Path) {
     }
 }
 
-/// Has `fill` write this many keys under `keys/`, backs them up, and waits until the log has their deletion in one revision.
+/// Calls `fill` to write `count` keys under `keys/`, backs them up, deletes them in one revision, and waits until the
+/// log has it.
 async fn stores_the_deletion_of(count: i64, fill: impl AsyncFn(&mut Client)) {
     for release in releases() {
         let data = tempfile::tempdir().expect("a folder");
@@ -249,7 +250,7 @@ async fn stores_the_deletion_of(count: i64, fill: impl AsyncFn(&mut Client)) {
         let deleted = client.delete("keys/", Some(DeleteOptions::new().with_prefix())).await;
         assert_eq!(deleted.expect("deleted").deleted(), count);
         stored(&folders, revision(&mut client).await).await;
-        follower.end().await.expect("it ends well");
+        follower.end().await.expect("a clean exit");
     }
 }
 

@@ -1,11 +1,11 @@
-//! What clients do with an etcd in its life, in short.
+//! Generates a random client workload for a real etcd.
 
 use etcd_client::{
     Client, CompactionOptions, DeleteOptions, LeaseGrantOptions, PutOptions, Txn, TxnOp,
 };
 use fastrand::Rng;
 
-/// Writes: single ones, transactions, deletions of ranges, leases that end or last, and large values if they are wanted.
+/// Performs `count` random puts, deletes, transactions and lease operations. Some values have `largest` bytes.
 pub async fn write(client: &mut Client, random: &mut Rng, count: usize, largest: usize) {
     let mut leases = Vec::new();
     for _ in 0..count {
@@ -47,7 +47,7 @@ pub async fn write(client: &mut Client, random: &mut Rng, count: usize, largest:
     }
 }
 
-/// Compacts history, and waits until what it makes superfluous is gone.
+/// Compacts history up to `revision` and waits until the old versions are physically removed.
 pub async fn compact(client: &mut Client, revision: i64) {
     let options = CompactionOptions::new().with_physical();
     let compacted = client.compact(revision, Some(options)).await;

@@ -1,9 +1,8 @@
-//! etcd's database file: read, hashed and rewritten, and real etcd as the judge of that.
+//! Tests reading, hashing and rewriting etcd database files against real etcd.
 //!
-//! Owns: what real members have sent and answered, recorded by release, so that this runs without any.
-//! Always holds: what is not installed is left out, and said to be. `ETCD_BIN` and `ETCD_BIN_3_6` name members, `ETCDUTL_BIN`
-//! and `ETCDUTL_BIN_3_6` the program that makes data dirs. `RECORD=1` writes down their answers anew.
-//! Deliberately does not know: stores, and Kubernetes.
+//! Recorded snapshots and `HashKV` results let the basic tests run without etcd; the others are skipped if it is
+//! missing. `ETCD_BIN`, `ETCD_BIN_3_6`, `ETCDUTL_BIN` and `ETCDUTL_BIN_3_6` name the binaries. `RECORD=1` updates the
+//! recordings.
 
 mod branches;
 mod busy;
@@ -22,12 +21,12 @@ use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
 use operator::database::{Database, Edit, KeyHash, Summary, hash, rewrite};
 use serde::{Deserialize, Serialize};
 
-/// What a member has told of the snapshot that it sent.
+/// The state that a real member reported when its snapshot was taken.
 #[derive(Serialize, Deserialize)]
 struct Answers {
     revision: i64,
     compact_revision: i64,
-    /// `HashKV` by revision, as far back as history goes.
+    /// The `HashKV` result for each revision that is not compacted.
     hashes: BTreeMap<i64, u32>,
     authentication: bool,
 }
@@ -57,7 +56,7 @@ fn recorded(name: &str) -> PathBuf {
     folder.join(name)
 }
 
-/// Snapshots of real members, and what those have answered.
+/// Loads each recorded snapshot with its name and the state that its member reported.
 fn recordings() -> Vec<(String, Vec<u8>, Answers)> {
     let files = std::fs::read_dir(recorded("")).expect("the recordings");
     let mut names: Vec<PathBuf> = files.map(|it| it.expect("a file").path()).collect();
@@ -73,8 +72,8 @@ fn recordings() -> Vec<(String, Vec<u8>, Answers)> {
     names.into_iter().map(read).collect()
 }
 
-/// Everything that a member has answered can be had out of its snapshot: also as of each earlier revision, once the file
-/// is taken back to that.
+/// Asserts that the snapshot's hash matches the member's, both at the last revision and after a rollback to each
+/// earlier one.
 async fn agrees(name: &str, snapshot: Vec<u8>, answers: &Answers) {
     let (_, database) = opened(snapshot).await;
     let Answers { revision, compact_revision, .. } = *answers;

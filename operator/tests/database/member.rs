@@ -1,4 +1,4 @@
-//! Real etcd, as a member of its own on this machine.
+//! Runs a real single-member etcd as a local process.
 
 use std::{
     env,
@@ -10,15 +10,15 @@ use std::{
 
 use etcd_client::{Client, ConnectOptions};
 
-/// Programs of one release.
+/// The binaries of one etcd release.
 pub struct Release {
     pub name: &'static str,
     pub etcd: PathBuf,
-    /// Makes a data dir.
+    /// Path of `etcdutl`, which restores a snapshot into a data directory.
     pub etcdutl: Option<PathBuf>,
 }
 
-/// Those that variables name.
+/// Returns the etcd releases whose binaries are named by environment variables.
 pub fn releases() -> Vec<Release> {
     let named = [
         ("3.5", "ETCD_BIN", "ETCDUTL_BIN"),
@@ -32,7 +32,7 @@ pub fn releases() -> Vec<Release> {
     });
     let found: Vec<Release> = found.collect();
     if found.is_empty() {
-        println!("recordings only: no etcd is named");
+        println!("ETCD_BIN is not set: testing against recordings only");
     }
     found
 }
@@ -59,7 +59,7 @@ pub fn url(port: u16) -> String {
 }
 
 impl Member {
-    /// Starts one on a data dir, or on an empty folder.
+    /// Starts etcd on an existing or empty data directory and waits until it serves requests.
     pub async fn start(release: &Release, data: &Path, port: u16, peer: u16) -> Self {
         let cluster = format!("default={}", url(peer));
         let mut command = Command::new(&release.etcd);
@@ -73,7 +73,7 @@ impl Member {
         member
     }
 
-    /// Once it serves.
+    /// Connects a client, retrying until the member serves requests.
     pub async fn client(&self, password: Option<&str>) -> Client {
         let options = password.map(|it| ConnectOptions::new().with_user("root", it));
         let connect = async {
@@ -92,7 +92,7 @@ impl Member {
     }
 }
 
-/// A snapshot, as it comes.
+/// Downloads a snapshot from the member.
 pub async fn snapshot(client: &mut Client) -> Vec<u8> {
     let mut stream = client.snapshot().await.expect("a snapshot");
     let mut bytes = Vec::new();

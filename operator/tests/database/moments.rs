@@ -1,4 +1,4 @@
-//! Every moment can be had back: what is made of a full backup and the log is what the member had then.
+//! Tests point-in-time recovery: a full backup plus the log reproduces the member's state at each restore target.
 
 use etcd_client::{Client, PutOptions};
 use fastrand::Rng;
@@ -14,7 +14,7 @@ use super::{
     stores::{Folders, back_up},
 };
 
-/// What a member had at a moment.
+/// A member's state at one revision, used as a restore target.
 struct Noted {
     revision: i64,
     time: jiff::Timestamp,
@@ -22,7 +22,7 @@ struct Noted {
     hash: u32,
 }
 
-#[expect(clippy::disallowed_methods, reason = "the agent's clock is that of this machine")]
+#[expect(clippy::disallowed_methods, reason = "the agent under test uses the real clock")]
 fn now() -> jiff::Timestamp {
     jiff::Timestamp::now()
 }
@@ -33,7 +33,7 @@ async fn note(client: &mut Client) -> Noted {
     Noted { revision, time: now(), state: state(client, revision).await, hash }
 }
 
-/// The snapshot of a moment.
+/// Runs the agent's `fetch` with these extra arguments and returns the restored snapshot.
 async fn fetched(folders: &Folders, more: &[&str]) -> Result<Vec<u8>, String> {
     let job = ["fetch", "--version", "3.7.0", "--data-dir", "new", "--cluster", "shop/demo"];
     folders.run("größe", &[&job, more].concat()).await?;
@@ -47,7 +47,7 @@ async fn has_hash(folders: &Folders, noted: &Noted) {
     assert_eq!((found.revision, found.hash), (noted.revision, noted.hash));
 }
 
-/// Starts a member with a snapshot, as users do, and hands over its client.
+/// Restores a snapshot with `etcdutl`, starts a member on it, and returns the member and a client.
 async fn started(
     release: &Release,
     folder: &std::path::Path,
@@ -61,7 +61,7 @@ async fn started(
     (member, client)
 }
 
-/// A member whose log has some moments, two full backups and a lease.
+/// A running member with a log, two full backups, several checkpoints and a lease.
 struct Life {
     member: Member,
     client: Client,
@@ -70,7 +70,7 @@ struct Life {
     lease: i64,
 }
 
-/// Seconds of the lease.
+/// TTL of the test lease in seconds.
 const GRANTED: i64 = 4711;
 
 async fn life(release: &Release, data: &std::path::Path) -> Life {
@@ -86,14 +86,14 @@ async fn life(release: &Release, data: &std::path::Path) -> Life {
             back_up(&folders, member.port, "c", &now().to_string(), &[]).await;
         }
         noted.push(note(&mut client).await);
-        // So that each has a file of its own.
+        // Wait, so that each checkpoint is in a separate log file.
         stored(&folders, noted[round].revision).await;
     }
     let lease = client.lease_grant(GRANTED, None).await.expect("a lease").id();
     let leased = PutOptions::new().with_lease(lease);
     client.put("/leased", "x", Some(leased)).await.expect("a put");
     noted.push(note(&mut client).await);
-    follower.end().await.expect("it follows");
+    follower.end().await.expect("a clean exit");
     Life { member, client, folders, noted, lease }
 }
 
@@ -102,20 +102,20 @@ async fn each_moment_is_as_the_member_had_it() {
     for release in releases().into_iter().filter(|it| it.etcdutl.is_some()) {
         let folder = tempfile::tempdir().expect("a folder");
         let mut life = life(&release, &folder.path().join("data")).await;
-        let (folders, last) = (&life.folders, life.noted.last().expect("a moment"));
+        let (folders, last) = (&life.folders, life.noted.last().expect("a checkpoint"));
         for moment in &life.noted {
             let to = moment.revision.to_string();
             fetched(folders, &["--to", &to]).await.expect(&to);
             has_hash(folders, moment).await;
         }
-        // Without a moment, it is the last write that the store has.
+        // Without a target, the restore reaches the last archived write.
         let snapshot = fetched(folders, &[]).await.expect("the last state");
         has_hash(folders, last).await;
         let (_restored, mut other) = started(&release, folder.path(), "last", &snapshot).await;
         assert_eq!(state(&mut other, 0).await, last.state);
         let told = other.lease_time_to_live(life.lease, None).await.expect("a lease");
         assert_eq!(told.granted_ttl(), GRANTED);
-        // Once both are compacted up to the same revision, both still tell the same.
+        // The hashes still match after both are compacted to the same revision.
         let mut told = Vec::new();
         for client in [&mut life.client, &mut other] {
             compact(client, life.noted[5].revision).await;
@@ -124,7 +124,12 @@ async fn each_moment_is_as_the_member_had_it() {
         }
         assert_eq!(told[0], told[1]);
         drop(life.member);
-        println!("{}: {} moments up to {}", release.name, life.noted.len(), last.revision);
+        println!(
+            "{}: {} restore targets up to revision {}",
+            release.name,
+            life.noted.len(),
+            last.revision
+        );
     }
 }
 
@@ -133,7 +138,7 @@ async fn what_comes_back_of_a_time_is_never_later_than_asked() {
     for release in releases() {
         let data = tempfile::tempdir().expect("a folder");
         let Life { folders, noted, .. } = life(&release, data.path()).await;
-        // Each was stored before the next one.
+        // Each checkpoint was archived before the next one was written.
         let mut before = 0;
         for moment in &noted {
             let time = moment.time.to_string();
@@ -155,7 +160,7 @@ async fn a_gap_is_named_and_what_can_be_had_on_both_sides() {
         let data = tempfile::tempdir().expect("a folder");
         let Life { folders, noted, client: mut etcd, member, .. } =
             life(&release, data.path()).await;
-        // Another full backup, whose history does not go back as far as the gap.
+        // Take another full backup, with history compacted past the gap.
         let compacted = noted[7].revision;
         compact(&mut etcd, compacted).await;
         back_up(&folders, member.port, "d", &now().to_string(), &[]).await;
@@ -177,7 +182,7 @@ async fn a_gap_is_named_and_what_can_be_had_on_both_sides() {
         let (time, lost) = (now().to_string(), to(&noted[6]));
         let this = ["--name", "before", "--time", &time, "--leads-to", &lost];
         let refused = folders.run("größe", &[&job, this.as_slice()].concat()).await;
-        let refused = refused.expect_err("nobody is to stop for it");
+        let refused = refused.expect_err("the preflight check rejects an unreachable target");
         assert!(refused.contains(&format!("cannot restore {lost}")), "{refused}");
         for moment in [&noted[5], &noted[7]] {
             fetched(&folders, &["--to", &to(moment)]).await.expect("it is beside the gap");
@@ -185,7 +190,7 @@ async fn a_gap_is_named_and_what_can_be_had_on_both_sides() {
     }
 }
 
-/// The first file of the log that has a revision.
+/// Returns the first log file that contains `revision`.
 async fn file_with(folders: &Folders, revision: i64) -> Path {
     let files = folders.store.list(None).try_collect::<Vec<_>>().await.expect("a list");
     let files = files.into_iter().map(|it| it.location);

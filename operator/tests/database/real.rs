@@ -1,4 +1,4 @@
-//! The real arm: members answer, and get back what was made of their snapshots.
+//! Tests against real etcd: snapshot hashes match `HashKV`, and members start from rewritten snapshots.
 
 use std::{collections::BTreeMap, path::Path, process::Command};
 
@@ -13,13 +13,13 @@ use super::{
     opened, recorded, rewritten,
 };
 
-/// What `HashKV` says, by revision.
+/// Queries `HashKV` for every revision that is not compacted.
 async fn answers(client: &mut Client, authentication: bool) -> Answers {
     let now = client.hash_kv(0).await.expect("a hash");
     let revision = now.header().expect("a header").revision();
     let compact_revision = now.compact_version();
     let mut hashes = BTreeMap::from([(revision, now.hash())]);
-    // At the compacted revision itself, a member tells another hash, which it kept from before.
+    // Skip the compacted revision itself: for it, etcd returns a different hash, cached before the compaction.
     for earlier in compact_revision.max(1) + 1..revision {
         let then = client.hash_kv(earlier).await.expect("a hash");
         hashes.insert(earlier, then.hash());
@@ -57,13 +57,13 @@ async fn members_and_their_snapshots_tell_the_same() {
                 record(&name, &snapshot, &told);
             }
             agrees(&name, snapshot, &told).await;
-            println!("{name}: as HashKV tells");
+            println!("{name}: matches HashKV");
         }
         let mut random = Rng::with_seed(random.u64(..));
         for round in 0..6 {
             write(&mut client, &mut random, 300, 1_400_000).await;
             let now = revision(&mut client).await;
-            // Everything is compacted, or some of it.
+            // Alternate between full and partial compaction.
             compact(&mut client, now - if round % 2 == 0 { 0 } else { 40 }).await;
             let told = answers(&mut client, true).await;
             agrees(release.name, snapshot(&mut client).await, &told).await;
@@ -85,7 +85,7 @@ async fn with_users(member: &Member, mut client: Client) -> Client {
     member.client(Some("secret")).await
 }
 
-/// Has etcd's own program check a file, and make a data dir of it.
+/// Verifies a snapshot with `etcdutl`, restores it, and returns the data directory.
 pub fn restored(
     release: &Release,
     folder: &Path,
@@ -123,7 +123,7 @@ pub fn restored(
 
 pub type State = Vec<(Vec<u8>, Vec<u8>, i64, i64, i64)>;
 
-/// All keys as they were at a revision, or as they are, with what else etcd tells of them.
+/// Reads all keys with their values, revisions and versions at revision `at`, or at the current one if `at` is 0.
 pub async fn state(client: &mut Client, at: i64) -> State {
     let options = GetOptions::new().with_all_keys().with_revision(at);
     let read = client.get("", Some(options)).await.expect("all keys");
@@ -156,7 +156,7 @@ async fn etcd_starts_with_what_was_taken_back_and_goes_on_above_all_that_was_see
         let (_, database) = opened(snapshot(&mut client).await).await;
         let mut seen = revision(&mut client).await;
         drop(member);
-        // The same backup three times, as after a migration that fails again and again.
+        // Restore the same backup three times, as after a migration that fails repeatedly.
         for (round, to) in [Some(to), None, None].into_iter().enumerate() {
             let begin_at = 1_797_000_000_000_000 + 1_000_000 * round as i64;
             let edit = Edit { to, begin_at: Some(begin_at), compact: None };
@@ -174,7 +174,7 @@ async fn etcd_starts_with_what_was_taken_back_and_goes_on_above_all_that_was_see
             write(&mut client, &mut random, 50, 100).await;
             seen = revision(&mut client).await;
             assert!(seen > begin_at);
-            // And once more, with what a restart makes of it.
+            // The revision must survive a restart.
             drop(member);
             let member = Member::start(&release, &data, port, peer).await;
             assert_eq!(revision(&mut member.client(None).await).await, seen);
@@ -183,7 +183,7 @@ async fn etcd_starts_with_what_was_taken_back_and_goes_on_above_all_that_was_see
     }
 }
 
-/// A watch that goes on where another cluster has ended.
+/// Asserts that a watch resumed from the previous cluster's revision `next` is canceled as compacted.
 async fn is_told_to_read_anew(client: &mut Client, next: i64) {
     let options = WatchOptions::new().with_all_keys().with_start_revision(next);
     let mut watch = client.watch("", Some(options)).await.expect("a watch");

@@ -1,5 +1,4 @@
-//! A log and an early full backup make each later revision again, without an etcd: the judge is what a member has once
-//! answered.
+//! Tests, without etcd, that an early full backup plus the log reproduces each later revision's recorded hash.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +15,12 @@ use super::{
 
 /// The revision of the full backup.
 const BACKED_UP: i64 = 20;
-/// Revisions in each file of the log. Each begins with some that are in the one before, as two agents at once leave it.
+/// Number of new revisions per log file. Each file also repeats the end of the previous one, as with two concurrent
+/// archivers.
 const IN_A_FILE: i64 = 15;
 const TWICE: i64 = 4;
 
-/// What clients were told of each row, as `etcdctl watch -w json` prints it.
+/// Returns each row's revision and its watch event, as `etcdctl watch -w json` prints it.
 async fn told(database: &Database) -> Vec<(i64, Value)> {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let mut rows = database.rows_of(KEY).await.expect("the keys");
@@ -83,7 +83,7 @@ async fn each_revision_is_made_again_out_of_an_early_backup_and_the_log() {
     let later: Vec<_> = answers.hashes.range(BACKED_UP..).collect();
     assert!(later.len() > 20, "{}", later.len());
     for (revision, expected) in later {
-        folders.fetch("", &["--to", &revision.to_string()]).await.expect("a way");
+        folders.fetch("", &["--to", &revision.to_string()]).await.expect("a restorable revision");
         let database = Database::open(&folders.staging, &Path::from("snapshot.db")).await;
         let keys = hash(&database.expect("a database")).await.expect("a hash");
         assert_eq!((keys.revision, keys.hash), (*revision, *expected));
@@ -94,7 +94,7 @@ async fn each_revision_is_made_again_out_of_an_early_backup_and_the_log() {
     assert_eq!(keys.revision, answers.revision);
 }
 
-/// What there is of a key in the end, by what clients were told.
+/// Returns the keys that exist at revision `to`, each with the revision of its last write.
 fn living(told: &[(i64, Value)], to: i64) -> BTreeMap<String, i64> {
     let mut living = BTreeMap::new();
     for (at, line) in told.iter().filter(|(at, _)| *at <= to) {
@@ -119,10 +119,10 @@ async fn a_new_cluster_begins_with_each_living_key_once() {
     for to in [BACKED_UP, BACKED_UP + 1, BACKED_UP + 17, answers.revision] {
         let begin_at = 1 << 50;
         let more = ["--to", &to.to_string(), "--begin-at", &begin_at.to_string()];
-        folders.fetch("", &more).await.expect("a way");
+        folders.fetch("", &more).await.expect("a restorable revision");
         let database = Database::open(&folders.staging, &Path::from("snapshot.db")).await;
         let mut found = told(&database.expect("a database")).await;
-        // The last one only says where the cluster begins.
+        // The last row only marks the cluster's starting revision.
         assert_eq!(found.pop().map(|(at, _)| at), Some(begin_at));
         let expected = living(&all, to);
         if to > BACKED_UP {

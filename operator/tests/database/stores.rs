@@ -1,4 +1,4 @@
-//! Finding backups in a store, and bringing them into a staging folder.
+//! Tests how the agent finds backups in a store and fetches them into a staging directory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,23 +19,23 @@ use super::{
     recordings,
 };
 
-/// The operator's command line, as far as agents go.
+/// Parser for the agent subcommands of the operator binary.
 #[derive(Parser)]
 struct CommandLine {
     #[command(subcommand)]
     agent: Agent,
 }
 
-/// A store and a staging folder in memory.
+/// An in-memory backup store and staging directory for running the agent.
 #[derive(Clone)]
 pub struct Folders {
     pub store: Arc<dyn ObjectStore>,
     pub staging: Arc<dyn ObjectStore>,
-    /// What ends programs that have no end by themselves.
+    /// Shutdown signal for long-running agents, such as the log archiver.
     pub stop: Stop,
 }
 
-/// A snapshot with all of its history.
+/// Returns a recorded snapshot that was never compacted, with its member's reported state.
 pub fn recording() -> (Vec<u8>, Answers) {
     let mut all = recordings().into_iter();
     let (_, snapshot, answers) = all
@@ -44,7 +44,7 @@ pub fn recording() -> (Vec<u8>, Answers) {
     (snapshot, answers)
 }
 
-/// A path as a user would write it.
+/// Parses an object path without percent-encoding it.
 pub fn path(text: &str) -> Path {
     Path::parse(text).expect("a path")
 }
@@ -70,7 +70,7 @@ impl Folders {
         }
     }
 
-    /// Has a backup of the first recording in a folder, under a manifest as releases before this one wrote it.
+    /// Stores the uncompacted snapshot in `folder`, with a manifest in the format of earlier releases.
     async fn has(&self, folder: &str, name: &str, day: u32, revisions: (i64, i64)) {
         let (snapshot, _) = recording();
         let checksum = &Sha256::digest(&snapshot[..snapshot.len() - 32]);
@@ -90,14 +90,14 @@ impl Folders {
         }
     }
 
-    /// Runs an agent with these arguments, for a store with this prefix.
+    /// Runs the agent with `arguments` against the store under `prefix`, and returns its termination message.
     pub async fn run(&self, prefix: &str, arguments: &[&str]) -> Result<Value, String> {
         let store = json!({"volume": {"claimName": "c", "subPath": prefix}}).to_string();
         let arguments = ["operator"].iter().chain(arguments).copied();
         let line = CommandLine::try_parse_from(arguments.chain(["--store", &store]));
         let line = line.expect("a command line");
         let (code, words) = line.agent.last_words(&self.outside()).await;
-        assert!(words.len() < 4096, "the kubelet keeps no more: {words}");
+        assert!(words.len() < 4096, "termination message exceeds the kubelet's limit: {words}");
         match code {
             0 if words.is_empty() => Ok(Value::Null),
             0 => Ok(serde_json::from_str(&words).expect("JSON")),
@@ -105,7 +105,7 @@ impl Folders {
         }
     }
 
-    /// Name and revision of what is fetched.
+    /// Runs the agent's `fetch` and returns the name and revision of the fetched backup.
     pub async fn fetch(&self, prefix: &str, more: &[&str]) -> Result<String, String> {
         let arguments = ["fetch", "--version", "3.6.0", "--data-dir", "new"];
         let mut arguments: Vec<&str> = [&arguments, more].concat();
@@ -173,7 +173,10 @@ async fn a_revision_comes_out_of_the_backup_that_has_it() {
     let database = Database::open(&folders.staging, &Path::from("snapshot.db")).await;
     let keys = hash(&database.expect("a database")).await.expect("a hash");
     assert_eq!((keys.revision, keys.hash), (40, answers.hashes[&40]));
-    assert!(folders.staging.head(&Path::from("fetched.db")).await.is_err(), "it needs room");
+    assert!(
+        folders.staging.head(&Path::from("fetched.db")).await.is_err(),
+        "the intermediate file must be deleted"
+    );
     let refused = folders.fetch("", &["--to", "25"]).await;
     let refused = refused.expect_err("no such revision");
     assert!(refused.contains("revision 25 is in no backup of shop/demo"), "{refused}");
@@ -203,7 +206,7 @@ async fn what_is_on_the_volume_makes_room_only_for_a_backup_that_has_come() {
         let (fetched, is_there) = fetch(whole.to_vec(), more).await;
         assert_eq!((fetched, is_there), (Ok("b 50".to_owned()), false));
     }
-    // It is whole, and cannot be changed as it is asked for.
+    // The snapshot is intact but lacks the requested revision.
     let (fetched, is_there) = fetch(whole.to_vec(), &["--from", "b", "--to", "50"]).await;
     assert!(fetched.is_err() && is_there, "{fetched:?}");
 }
@@ -216,7 +219,7 @@ pub async fn back_up(folders: &Folders, port: u16, name: &str, time: &str, more:
     done.expect("a backup")
 }
 
-/// What a schedule adds that keeps one backup.
+/// Retention arguments that keep only the latest backup.
 const KEEPS_ONE: [&str; 2] = ["--keep", r#"{"last": 1, "daily": 0, "weekly": 0}"#];
 
 #[tokio::test]
@@ -239,7 +242,7 @@ async fn backups_of_a_member_are_made_once_and_earlier_ones_go_wherever_they_are
         let first = back_up("b", 6).await;
         assert_eq!(first["backup"]["revision"], 2);
         client.put("k", "w", None).await.expect("a put");
-        // As if nobody had heard of it.
+        // Repeat the backup, as if its result had been lost.
         let again = back_up("b", 6).await;
         assert_eq!(again["backup"], first["backup"]);
         let mut pruned = first["pruned"].as_array().expect("a list").len();
@@ -257,7 +260,7 @@ async fn backups_of_a_member_are_made_once_and_earlier_ones_go_wherever_they_are
 }
 
 #[tokio::test]
-#[expect(clippy::too_many_lines, reason = "tables of files, and of what is said of each")]
+#[expect(clippy::too_many_lines, reason = "tables of files and expected errors")]
 async fn a_snapshot_of_etcds_own_tools_is_enough() {
     let (snapshot, answers) = recording();
     let folders = Folders::new();
@@ -283,11 +286,11 @@ async fn a_snapshot_of_etcds_own_tools_is_enough() {
         let found = folders.staging.get(&Path::from("snapshot.db")).await.expect("a snapshot");
         let found = found.bytes().await.expect("its bytes");
         let (data, checksum) = found.split_at(found.len() - 32);
-        assert_eq!(Sha256::digest(data).as_slice(), checksum, "etcdutl looks for it");
+        assert_eq!(Sha256::digest(data).as_slice(), checksum, "etcdutl verifies the checksum");
         let database = Database::open(&folders.staging, &Path::from("snapshot.db")).await;
         hash(&database.expect("a database")).await.expect("a hash").hash
     };
-    // As people write it, and as they copy it from a browser or a command.
+    // Paths as users type them, or paste them from a browser or a command's output.
     for file in [
         "etcd/Montag #1.db",
         "/etcd/Montag #1.db\n",
@@ -306,7 +309,7 @@ async fn a_snapshot_of_etcds_own_tools_is_enough() {
         ("changed.db", "does not have the checksum that it names"),
         ("cut.db", "in the middle of a page"),
         ("packed.db.gz", "packed with gzip: unpack it"),
-        ("notes.txt", "this is no database of etcd"),
+        ("notes.txt", "not an etcd database"),
         ("empty.db", "Büro/empty.db is empty"),
         (
             "etcd/Montag.db",

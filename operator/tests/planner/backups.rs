@@ -1,4 +1,4 @@
-//! What is to be done for backups, beside what members do.
+//! Tests the planner's tasks for backups, restore drills and the log archiver.
 
 use jiff::{SignedDuration, Timestamp};
 use operator::{
@@ -10,13 +10,13 @@ use operator::{
 
 use crate::sketch::{NOW, read};
 
-/// Three members that run what they are to run.
+/// Sketch of three healthy, up-to-date members.
 const SETTLED: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
 
-/// A cluster whose user wants a backup, and a drill, at this hour: it is eight now.
+/// Builds a cluster with a daily backup and drill at the given hours. The test clock reads 08:00.
 pub fn with_backups(sketch: &str, backup_at: u8, drill_at: u8) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     observed.backups = Some(Backups {
@@ -97,7 +97,7 @@ fn how_a_drill_went_is_told_before_its_cluster_goes() {
     observed.backups.as_mut().expect("backups").drill = status.clone();
     let end = "delete EtcdCluster demo-drill: its drill is over";
     assert_eq!(tasks(&desired, &observed), [end]);
-    // Nobody wants backups any more.
+    // The user disables backups.
     observed.drill = Some(drill_of(NOW));
     observed.backups = None;
     assert_eq!(tasks(&desired, &observed), [end]);
@@ -122,7 +122,7 @@ fn the_cluster_of_a_drill_is_compared_once_it_serves() {
     }
 }
 
-/// The same cluster, whose user wants every write stored.
+/// Builds a cluster with continuous backup enabled and the given log archiver pod.
 fn followed(sketch: &str, follower: Option<Follower>) -> (Desired, Observed) {
     let (desired, mut observed) = with_backups(sketch, 9, 9);
     let backups = observed.backups.as_mut().expect("backups");
@@ -146,7 +146,7 @@ fn every_write_is_stored_by_one_pod() {
     let make = "create pod demo-follow: it stores every write";
     let end = "delete pod demo-follow: it is not the one that is to store every write";
     assert_eq!(planned(SETTLED, None), [make]);
-    assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "nobody writes yet");
+    assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "the cluster is not bootstrapped yet");
     assert_eq!(planned(SETTLED, Some(follower("now"))), [""; 0]);
     assert_eq!(planned(SETTLED, Some(follower("before"))), [end]);
     let evicted = Follower { is_over: true, ..follower("now") };
@@ -155,7 +155,7 @@ fn every_write_is_stored_by_one_pod() {
     assert_eq!(planned(SETTLED, Some(goes(NOW))), [""; 0]);
     let lost = goes(NOW - SignedDuration::from_mins(1));
     assert_eq!(planned(SETTLED, Some(lost)), [end], "its node does not answer");
-    // Nobody wants it any more.
+    // The user disables continuous backup.
     let (desired, mut observed) = with_backups(SETTLED, 9, 9);
     observed.unwanted_follower = Some(follower("now"));
     assert_eq!(tasks(&desired, &observed), [end]);
@@ -179,7 +179,7 @@ fn a_follower_that_cannot_go_on_gets_one_full_backup() {
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
     (latest.begun, latest.completed) = (None, Some(NOW));
     let end = "delete pod demo-follow: it is not the one that is to store every write";
-    assert_eq!(tasks(&desired, &observed), [end], "a new one does not wait to be started");
+    assert_eq!(tasks(&desired, &observed), [end], "a new pod avoids the restart backoff");
 }
 
 #[test]
@@ -199,7 +199,10 @@ fn an_agent_that_writes_the_log_during_its_backup_is_not_restarted() {
     };
     assert_eq!(planned(9, 5), [""; 0]);
     assert_eq!(planned(11, 1), [""; 0], "an earlier backup may be enough");
-    assert!(planned(11, 2)[0].starts_with("create EtcdBackup demo-log-"), "it was not");
+    assert!(
+        planned(11, 2)[0].starts_with("create EtcdBackup demo-log-"),
+        "the earlier backup was not enough"
+    );
 }
 
 #[test]

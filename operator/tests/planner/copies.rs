@@ -1,4 +1,4 @@
-//! No copy of the data is lost by the operator's own hand.
+//! Tests that the operator never destroys a needed copy of the data.
 
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
@@ -67,7 +67,7 @@ fn a_member_whose_volume_is_going_leaves_once_another_has_its_data() {
     third("demo-3 voter", "4 pods, 3 configs, add member 2 as learner");
 }
 
-/// The image may be all that is wrong with it, and a new pod would have no data.
+/// The image may be the only problem, and a new pod would start without the data.
 #[test]
 fn a_pod_whose_volume_goes_with_it_gets_another_image_where_it_is() {
     let (desired, mut observed) = read(
@@ -107,7 +107,7 @@ fn who_has_lost_its_volume_leaves_before_who_still_has_one() {
 
 #[test]
 fn nobody_ends_a_pod_whose_volume_goes_with_it() {
-    // Killed twice, and held back by the kubelet, which starts it again on its data.
+    // The container was killed twice and is in backoff. The kubelet will restart it with its data.
     let (desired, mut observed) = read(
         "want 1 on 3.5.21 bootstrapped
          demo-0 voter dead crashes 2
@@ -181,7 +181,7 @@ fn the_dead_leave_before_the_living() {
         )
     };
     check(&one_dead("90s"), "5 pods, 5 configs, remove member 1");
-    // It may be rebooting.
+    // The member's node may be rebooting.
     check(&one_dead("10s"), "5 pods, 5 configs, nothing to do; waits: MemberUnhealthy");
 }
 
@@ -287,7 +287,7 @@ fn an_approval_that_comes_when_a_majority_answers_again_does_not_count_for_the_n
     assert!(told.contains("recover-quorum=c/2"), "{told}");
 }
 
-/// Nobody looked while a majority answered in between; but it agreed on something.
+/// The operator did not observe the quorum returning in between, but the Raft index shows that it did.
 #[test]
 fn an_approval_does_not_count_for_an_outage_that_began_after_it() {
     let (desired, mut observed) = read(OUTAGE);
@@ -301,7 +301,7 @@ fn an_approval_does_not_count_for_an_outage_that_began_after_it() {
     assert_eq!(status.lost_at_index, Some(42));
 }
 
-/// A majority that falls silent during a look may have agreed on an entry more.
+/// If quorum is lost during an observation, the majority may have committed one more entry.
 #[test]
 fn an_approval_counts_for_an_outage_that_began_while_somebody_looked() {
     let (approved, mut observed) = read(OUTAGE);
@@ -333,7 +333,7 @@ fn a_member_that_was_restarted_without_a_majority_is_a_survivor() {
     observed.config = plan(&asked, &observed, NOW).config;
     let restart = "restart the pod of member 0: it starts with force-new-cluster, as approved";
     assert!(planned(&asked, &observed).contains(restart));
-    // Its successor reads the file, and is left alone while it does.
+    // The replacement pod reads the new configuration and is not restarted again.
     observed.pods.get_mut(&0).expect("a pod").uid = "its successor".into();
     assert!(!planned(&asked, &observed).contains(restart));
 }
@@ -379,7 +379,7 @@ fn nothing_is_made_beside_an_object_that_is_not_ours() {
     observed.strangers = vec![Stranger {
         kind: "ConfigMap".into(),
         name: "demo-config".into(),
-        owner: "somebody else".into(),
+        owner: "another owner".into(),
     }];
     assert_eq!(
         planned(&desired, &observed),
@@ -430,8 +430,7 @@ fn pods_that_a_newer_release_has_made_are_left_as_they_are() {
     );
 }
 
-/// A clock that is ahead, or a cluster that was full before, must not shorten the time in which nodes may
-/// come back.
+/// A clock that is ahead, or an earlier period of unavailability, must not shorten the time that nodes get to return.
 #[test]
 fn members_that_fell_silent_a_moment_ago_are_waited_for_whatever_was_before() {
     let (desired, mut observed) = read(&OUTAGE.replace("silent 90s", "silent 20s"));
@@ -442,7 +441,7 @@ fn members_that_fell_silent_a_moment_ago_are_waited_for_whatever_was_before() {
     assert!(planned(&desired, &observed).contains("forced"));
 }
 
-/// Somebody took the finalizer off a claim that would not go, and the StatefulSet has made another.
+/// The user removed the finalizer from a terminating PVC, and the StatefulSet controller created a new one.
 #[test]
 fn a_claim_that_was_replaced_under_a_running_pod_is_not_taken_for_its_own() {
     let (desired, mut observed) = read(
@@ -458,7 +457,7 @@ fn a_claim_that_was_replaced_under_a_running_pod_is_not_taken_for_its_own() {
     assert_eq!(status.members[2].volume.as_deref(), Some("u"));
 }
 
-/// One that was killed forgets that it had applied the last entry, and keeps what was in it.
+/// A killed member can report an older applied index although its database has the last entry's writes.
 #[test]
 fn of_two_survivors_the_one_with_the_later_revision_is_taken() {
     let (desired, mut observed) = read(
@@ -487,7 +486,7 @@ fn a_size_that_storage_could_not_give_can_be_taken_back() {
     assert!(planned(&desired, &observed).contains("grow the volume of member 0 to 2Gi"));
 }
 
-/// A full disk may be what the quorum was lost for.
+/// A full disk may have caused the quorum loss.
 #[test]
 fn volumes_grow_during_a_recovery_too() {
     let text = "want 3 on 3.5.21 bootstrapped\n recovered 1\n demo-0 leader recovery-1 terminating";

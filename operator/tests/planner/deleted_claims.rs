@@ -1,4 +1,4 @@
-//! Members whose PVC is deleted before the status has recorded it, or before their pod has started.
+//! Tests for members whose PVC is deleted before the status has recorded it, or before their pod has started.
 
 use jiff::SignedDuration;
 use operator::{

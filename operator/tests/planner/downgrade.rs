@@ -1,4 +1,4 @@
-//! The way back behind a minor release.
+//! Tests planning a downgrade to the previous etcd minor release.
 
 use operator::{
     desired::Downgrade,
@@ -10,7 +10,7 @@ use operator::{
 
 use super::sketch::{NOW, read};
 
-/// All members run 3.6.17, with databases in this format, and 3.5.36 is wanted.
+/// Builds a cluster that is downgrading from 3.6.17 to 3.5.36, with databases in the storage version `format`.
 fn goes_back(sketch: &str, format: &str) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
     desired.downgrade = Some(Downgrade {
@@ -29,7 +29,7 @@ const RUNS: &str = "want 3 on 3.6.17 bootstrapped
     demo-1 voter
     demo-2 voter";
 
-/// What is done, or waited for.
+/// Returns the description of the planned action, or else the reason for waiting.
 fn step(desired: &Desired, observed: &Observed) -> String {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
@@ -71,7 +71,7 @@ fn a_change_of_mind_is_told_to_etcd() {
 
 #[test]
 fn nobody_is_restarted_onto_a_database_of_a_later_release() {
-    // The last member has gone to 3.6 since the status was written, by which 3.5 may be gone back to at once.
+    // The status is stale: it still allows a direct rollback to 3.5, but the last member has since moved to 3.6.
     let outdated = RUNS.replace("voter", "voter outdated").replace("leader", "leader outdated");
     let (mut desired, observed) = goes_back(&outdated, "3.6.0");
     desired.downgrade = None;

@@ -1,4 +1,4 @@
-//! Which spec new pods get while an edit is pending, and what a repair may bring along.
+//! Tests which spec new pods get while an edit is pending, and which pending changes a repair may apply.
 
 use operator::{
     api::Maintenance,
@@ -12,7 +12,7 @@ use operator::{
 
 use super::sketch::{NOW, OLD, files, read};
 
-/// The sketch with an edit that waits for a closed maintenance window.
+/// Builds the sketched cluster with a spec edit that waits for a closed maintenance window.
 fn with_pending_edit(sketch: &str) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
     observed.config = Some(files(&desired, &[0, 1, 2]));
@@ -128,7 +128,7 @@ fn the_template_gets_a_later_minor_release_only_after_the_backup() {
     assert!(!keeps_template(&cluster));
 }
 
-/// A cluster on 3.5 without pods, whose upgrade to 3.6 waits for the window.
+/// Builds a 3.5 cluster without pods, whose upgrade to 3.6 waits for the maintenance window.
 fn stopped_before_an_upgrade() -> (Desired, Observed) {
     let (mut desired, mut observed) = with_pending_edit(&format!("{HEALTHY}\n membership unknown"));
     desired.version = "3.6.16".parse().expect("a version");

@@ -24,7 +24,7 @@ pub(super) fn config_without_proxy(
 ) -> Result<Config, LoadError> {
     let server = cluster.server.as_ref().ok_or(KubeconfigError::MissingClusterUrl)?;
     let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
-    // The conversion reads the certificate authority from its file or its inline data.
+    // The conversion reads the CA certificate from its file or its inline data.
     let loaded = ExecAuthCluster::try_from(cluster)?;
     config.root_cert = loaded.certificate_authority_data.as_deref().map(decode_pem).transpose()?;
     config.default_namespace = context.namespace.clone().unwrap_or_default();

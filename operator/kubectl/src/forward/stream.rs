@@ -1,6 +1,4 @@
-//! The bytes of one forwarded port.
-//!
-//! Owns: telling why the port could not be reached, where others only see that the stream has ended.
+//! A port-forward stream that returns the kubelet's error instead of a plain end of stream.
 
 use std::{
     io,
@@ -14,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 /// A stream to a port of a pod.
 pub struct Forwarded {
     bytes: DuplexStream,
-    /// The kubelet's words, if there are any. None once they were told.
+    /// The kubelet's error message, if it sends one. `None` once the stream has ended.
     trouble: Option<BoxFuture<'static, Option<String>>>,
 }
 

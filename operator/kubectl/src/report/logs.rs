@@ -1,6 +1,4 @@
-//! The logs of members, of what makes and fetches backups, and of the operator.
-//!
-//! Owns: how much of each is taken.
+//! Collects the logs of member pods, backup and restore pods, and the operator for the report.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -11,9 +9,9 @@ use operator::{causes::chain, identity::CLUSTER_UID};
 
 use crate::Session;
 
-/// A member that is well writes some hundred lines a day.
+/// Maximum number of lines per log. A healthy member writes a few hundred a day.
 const LINES: i64 = 2000;
-/// Enough for lines of a kilobyte each.
+/// Maximum number of bytes per log, enough for lines of 1 KiB each.
 const BYTES: i64 = 4 << 20;
 
 pub(super) async fn of(session: &Session, uid: &str, name: &str) -> Vec<(String, String)> {
@@ -21,7 +19,9 @@ pub(super) async fn of(session: &Session, uid: &str, name: &str) -> Vec<(String,
     let pods = session.api::<Pod>();
     let own = pods.list(&ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"))).await;
     match own {
-        Err(failure) => parts.push(("logs".to_owned(), format!("not read: {}\n", chain(&failure)))),
+        Err(failure) => {
+            parts.push(("logs".to_owned(), format!("failed to read: {}\n", chain(&failure))))
+        }
         Ok(own) => {
             for pod in &own.items {
                 parts.extend(of_pod(&pods, pod).await);
@@ -34,7 +34,7 @@ pub(super) async fn of(session: &Session, uid: &str, name: &str) -> Vec<(String,
         Err(failure) => {
             parts.push((
                 "log of the operator".to_owned(),
-                format!("not read: {}\n", chain(&failure)),
+                format!("failed to read: {}\n", chain(&failure)),
             ));
         }
         Ok(operators) => {
@@ -51,7 +51,7 @@ pub(super) async fn of(session: &Session, uid: &str, name: &str) -> Vec<(String,
     parts
 }
 
-/// All containers, each also as it was before it was started again.
+/// Collects the logs of all containers of a pod, including the previous log of a restarted container.
 async fn of_pod(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
     let name = pod.name_any();
     let spec = pod.spec.as_ref();
@@ -68,7 +68,7 @@ async fn of_pod(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
         let title = format!("log of {name}, {container}");
         if restarted.contains(&container.as_str()) {
             let before = log(pods, &name, Some(&container), true).await;
-            parts.push((format!("{title}, before its last start"), before));
+            parts.push((format!("{title}, before its last restart"), before));
         }
         parts.push((title, log(pods, &name, Some(&container), false).await));
     }
@@ -84,10 +84,10 @@ async fn log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous: bool
         ..LogParams::default()
     };
     let log = pods.logs(pod, &which).await;
-    log.unwrap_or_else(|failure| format!("not read: {}\n", chain(&failure)))
+    log.unwrap_or_else(|failure| format!("failed to read: {}\n", chain(&failure)))
 }
 
-/// Lines of no cluster, and those of this one, in both formats of the log.
+/// Whether an operator log line, in text or JSON format, is about this cluster or about no cluster.
 fn is_ours(line: &str, namespace: &str, name: &str) -> bool {
     let says = |field: &str, value: &str| {
         line.contains(&format!("{field}=\"{value}\""))

@@ -1,6 +1,4 @@
-//! The objects of a cluster, as YAML.
-//!
-//! Owns: which kinds are asked for, and what is taken out of them.
+//! Collects a cluster's Kubernetes objects as redacted YAML for the report.
 
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
@@ -21,7 +19,7 @@ use serde_json::Value;
 
 use crate::{Session, status::is_about};
 
-/// Which objects of a kind belong to the cluster.
+/// The way to find the objects of one kind that belong to the cluster.
 enum Of {
     Label,
     Reference,
@@ -62,7 +60,7 @@ async fn listed(session: &Session, cluster: &EtcdCluster, kind: &ApiResource, of
     };
     let list = match api.list(&which).await {
         Ok(list) => list.items,
-        Err(failure) => return format!("not read: {}\n", chain(&failure)),
+        Err(failure) => return format!("failed to read: {}\n", chain(&failure)),
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match of {
@@ -80,16 +78,17 @@ async fn listed(session: &Session, cluster: &EtcdCluster, kind: &ApiResource, of
 
 fn yaml(mut object: Value) -> String {
     without_secrets(&mut object);
-    serde_saphyr::to_string(&object).unwrap_or_else(|failure| format!("not printed: {failure}\n"))
+    serde_saphyr::to_string(&object)
+        .unwrap_or_else(|failure| format!("failed to serialize: {failure}\n"))
 }
 
-/// Annotations that are kept. Other tools note whole manifests down in theirs.
+/// Domains of the annotations that are kept. Other tools may store whole manifests in theirs.
 const KNOWN: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
 
-/// What may have passwords in it, in any container but etcd's.
+/// Container fields that may contain passwords. For the etcd container, only `env` is redacted.
 const PRIVATE: [&str; 4] = ["args", "command", "env", "httpHeaders"];
 
-/// Takes out what may be secret, also where the operator has noted an object down as text, and what only fills pages.
+/// Redacts possible secrets, including those in JSON stored as a string, and removes `managedFields`.
 fn without_secrets(object: &mut Value) {
     match object {
         Value::Object(fields) => {
@@ -115,7 +114,7 @@ fn without_secrets(object: &mut Value) {
     }
 }
 
-/// Names of variables and headers are kept, and where their values come from.
+/// Replaces every value with a placeholder, except for `name` and `valueFrom`.
 fn blank(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(blank),

@@ -16,7 +16,7 @@ pub(super) enum Verdict<'a> {
     Pending(&'a str),
     /// The restore has started or finished.
     Accepted,
-    /// The operator does not carry out the request.
+    /// The operator rejected the request, or cannot carry it out.
     Rejected(&'a str),
 }
 
@@ -26,7 +26,8 @@ pub(super) fn verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Ve
     if is_replaced || find(status, PROGRESSING, &[RESTORING]).is_some() {
         return Verdict::Accepted;
     }
-    // The conditions may report a worse problem instead, so they count only for an operator or CRD without this field.
+    // The conditions may report a worse problem instead, so they are only a fallback for an operator or CRD without
+    // `status.restore`.
     if let Some(restore) = status.restore.as_ref().filter(|it| it.phase != RestorePhase::Completed)
     {
         let message = restore.message.as_deref().unwrap_or_default();
@@ -51,7 +52,8 @@ pub(super) fn verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Ve
         .map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
 }
 
-/// Whether a restore is running. While `Progressing` names a single step of it, `Degraded` still has the reason.
+/// Whether a restore is running. When `Progressing` reports one step of the restore, `Degraded` still has the reason
+/// `Restoring`.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
     [PROGRESSING, DEGRADED].iter().any(|type_| find(status, type_, &[RESTORING]).is_some())
 }

@@ -1,6 +1,4 @@
-//! Ports of this machine that lead to members.
-//!
-//! Owns: one on loopback for each member that runs, for as long as this program does.
+//! Forwards a local loopback port to each running member until the plugin exits.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -9,7 +7,7 @@ use tokio::{io::copy_bidirectional, net::TcpListener};
 
 use crate::{Failed, Session, forward::Forward, hands_off, here};
 
-/// A port of this machine for each member that runs.
+/// Starts forwarding a local port to each running member, or only to `member`, and returns the ports.
 pub(super) async fn open(
     session: &Session,
     cluster: &EtcdCluster,
@@ -34,7 +32,7 @@ pub(super) async fn open(
     }
     if ports.is_empty() {
         let status = session.command("status", &name);
-        let why = format!("no member of {name} runs: {status} says why");
+        let why = format!("no member of {name} is running; run {status} to see why");
         return Err(Failed::Refused(why));
     }
     Ok(ports)
@@ -45,7 +43,7 @@ async fn forward(listener: TcpListener, to: Forward, pod: String) {
         let (to, pod) = (to.clone(), pod.clone());
         tokio::spawn(async move {
             match to.to_pod(&pod, CLIENT_PORT).await {
-                // Whoever ends first ends both.
+                // Copy until the connection closes. Errors only end this connection.
                 Ok(mut there) => drop(copy_bidirectional(&mut here, &mut there).await),
                 Err(failure) => crate::print_to_stderr(&failure.to_string()),
             }

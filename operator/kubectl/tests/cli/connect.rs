@@ -1,4 +1,4 @@
-//! Kubeconfigs, proxies and kubectl's global flags.
+//! Tests for kubeconfig loading, proxies and kubectl's global flags.
 
 use std::{env, fs};
 

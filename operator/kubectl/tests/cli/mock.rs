@@ -24,7 +24,7 @@ use tokio::{net::TcpListener, process::Command, sync::watch, time::timeout};
 
 pub const ID: &str = "9d3f0c1b2a4e5f60";
 
-/// Maps the restore annotation after a patch to the lists of conditions that the operator then writes in turn.
+/// A scripted operator: given the restore annotation after a patch, returns the successive condition lists to write.
 type Operator = fn(Option<&str>) -> Vec<Value>;
 
 pub struct Mock {
@@ -36,7 +36,7 @@ pub struct Mock {
     pub requests: Mutex<Vec<(String, HeaderMap)>>,
 }
 
-/// A true condition whose message is derived from its reason.
+/// Builds a condition with status `True` and a message derived from its reason.
 pub fn condition(type_: &str, reason: &str) -> Value {
     json!({
         "type": type_, "status": "True", "reason": reason, "message": format!("details of {reason}"),
@@ -118,7 +118,7 @@ impl Mock {
         self.update(|cluster| cluster["status"]["conditions"] = conditions);
     }
 
-    /// Makes the status offer an approval.
+    /// Sets a condition whose message requests the approval `word`.
     pub fn offer(&self, word: &str, value: &str) {
         let mut degraded = condition("Degraded", "QuorumLost");
         degraded["message"] = json!(format!(

@@ -1,4 +1,4 @@
-//! `restore` waits for the operator's verdict.
+//! Tests that `restore` waits until the operator accepts or rejects the request.
 
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
-//! Certificates of single users.
+//! Issues client certificates for individual etcd users.
 //!
-//! Always holds: they get another signer when all clients do, so members accept what they show.
+//! Invariant: they move to a new CA together with the shared client certificate, so members always accept them.
 
 use jiff::Timestamp;
 
@@ -8,9 +8,10 @@ use super::InUse;
 use crate::tls::{Pair, Signers, TlsFailed, authority::Holder};
 
 impl InUse {
-    /// The certificate of one more user, whom members know by this name; None while clients come to have another
-    /// authority. The one that he has stays in use for as long as that of all clients does not get another signer:
-    /// until then members accept both.
+    /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
+    ///
+    /// While the shared client certificate is still signed by a replaced CA, returns the existing certificate `has`, if
+    /// any. Members accept both CAs until then.
     ///
     /// # Errors
     /// See [`TlsFailed`].
@@ -24,7 +25,7 @@ impl InUse {
         self.one_more(&Holder::Client(name), has, signers, now)
     }
 
-    /// The same for those who log in with a password.
+    /// Like [`Self::user_certificate`], but without a common name, for clients that log in with a password.
     ///
     /// # Errors
     /// See [`TlsFailed`].

@@ -1,8 +1,8 @@
-//! Which certificates come next.
+//! Computes the next step of a certificate or CA rotation: trust the new CA, switch to its certificates, then stop
+//! trusting the old CA.
 //!
-//! Owns: the order of every change: first trust, then what is to be trusted, then an end to the old trust.
-//! Always holds: a step never leaves a member and a client that refuse each other. Each is a function of what is
-//! in use, what is wanted and the time, so nothing has to be remembered.
+//! Invariants: no step leaves a member and a client that reject each other. Each step depends only on the certificates
+//! in use, the desired ones and the time.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,19 +13,20 @@ use crate::tls::{
     certificate::{expires, leads_to, names_of},
 };
 
-/// Time for clients to hear of an authority before they meet its certificates: the kubelet brings files of a
-/// Secret up to date within a minute or two.
+/// Time for a new CA bundle to reach clients before its certificates are used. The kubelet refreshes mounted Secrets
+/// within a minute or two.
 pub(super) const HEARD_WITHIN: SignedDuration = SignedDuration::from_mins(5);
 
-/// etcd takes these for the user's name where authentication is on; `root` may do everything there.
+/// Common name of the operator's certificate. With auth enabled, etcd uses it as the user name, and `root` has full
+/// access.
 const OPERATOR: &str = "root";
 const USER: &str = "client";
 
-/// The name of members among themselves.
+/// Common name of the client certificate that members present to their peers.
 const PEER: &str = "peer";
 
 impl InUse {
-    /// What a cluster begins with.
+    /// Issues the initial certificates of a new cluster.
     ///
     /// # Errors
     /// See [`TlsFailed`].
@@ -33,7 +34,7 @@ impl InUse {
         Self::first_with(wanted, Others::Accepted)
     }
 
-    /// The same, with a word on whom members trust.
+    /// Like [`Self::initial`], with a choice of whether members accept client certificates from an external CA.
     ///
     /// # Errors
     /// See [`TlsFailed`].
@@ -52,7 +53,7 @@ impl InUse {
         })
     }
 
-    /// What comes after this; the same once all is as wanted.
+    /// Returns the certificates after the next rotation step, or an unchanged copy if they are up to date.
     ///
     /// # Errors
     /// See [`TlsFailed`].
@@ -60,13 +61,13 @@ impl InUse {
         self.next_with(wanted, Others::Accepted)
     }
 
-    /// The same, with a word on whom members trust.
+    /// Like [`Self::next_step`], with a choice of whether members accept client certificates from an external CA.
     ///
     /// # Errors
     /// See [`TlsFailed`].
     pub fn next_with(&self, wanted: &Wanted<'_>, others: Others) -> Result<Self, TlsFailed> {
         let next = self.with_new_certificates(wanted)?;
-        // Members go on showing the old one for a while, and so do clients.
+        // Members and clients keep presenting their old certificates for a while.
         let is_forgotten = next == *self && self.is_heard(wanted) && wanted.members_show;
         let still = |earlier: &[String], all: Vec<String>, shown: &[&Pair], is_kept: bool| {
             let signs = |it: &String| shown.iter().any(|pair| leads_to(&pair.certificate, it));
@@ -79,7 +80,8 @@ impl InUse {
         let Signers { clients, peers } = wanted.signers;
         let server = [&next.server];
         let authorities = still(&self.authorities, wanted.authorities(), &server, false);
-        // Clients may show for long what they read when they started. Both lists change at once: members restart then.
+        // Clients may keep the certificate that they loaded at startup for a long time. Both CA bundles change together
+        // because each change restarts the members.
         let shown = [&next.operator, &next.user];
         let is_kept = clients.follow_another(wanted.now)?;
         let accepted = still(&self.accepted, wanted.accepted(others), &shown, is_kept);
@@ -111,7 +113,7 @@ impl InUse {
             let is_accepted = wanted.members_know && accepted.contains(&signer.certificate);
             // A renewal by the same CA needs no new trust, so it does not wait for restarts.
             let is_renewal = leads_to(&pair.certificate, &signer.certificate);
-            // Nobody accepts one that has ended, so another one can only help.
+            // An expired certificate is rejected anyway, so replacing it is always safe.
             let may_change = is_accepted || is_renewal || expires(&pair.certificate)? <= wanted.now;
             Ok::<_, TlsFailed>(may_change && !pair.is_up_to_date(signer, wanted.now)?)
         };
@@ -141,13 +143,13 @@ impl InUse {
         };
         let gateway = next.nameless(self.gateway.clone(), wanted.signers, wanted.now)?;
         Ok(Self {
-            // Members do not start without one.
+            // Members cannot start without a gateway certificate.
             gateway: Some(gateway.map_or_else(|| wanted.nameless(), Ok)?),
             ..next
         })
     }
 
-    /// Whether all have had time to hear of the last change.
+    /// Whether the last change has had time to reach all members and clients.
     fn is_heard(&self, wanted: &Wanted<'_>) -> bool {
         wanted.now.duration_since(self.changed) >= HEARD_WITHIN
     }
@@ -162,7 +164,7 @@ impl InUse {
         Ok(is_named && self.server.is_up_to_date(signer, wanted.now)?)
     }
 
-    /// Whether clients have heard of whoever signs the next one. One that has ended serves nobody.
+    /// Whether clients already trust the CA of the next server certificate, or the current certificate has expired.
     fn may_show_another(&self, wanted: &Wanted<'_>) -> Result<bool, TlsFailed> {
         let signers = wanted.authorities();
         let are_told = signers.iter().all(|it| self.authorities.contains(it));

@@ -1,4 +1,4 @@
-//! Changes of certificates, each with all who have taken it up and all who have not.
+//! Tests that certificate rotation works for members and clients both before and after they pick up each step.
 
 use jiff::SignedDuration;
 
@@ -28,7 +28,7 @@ fn wanted<'a>(
     Wanted { signers, own: None, names, peer_names: names, members_know, members_show: true, now }
 }
 
-/// Goes on until nothing changes, with members that take up what they are told at once.
+/// Runs rotation steps until nothing changes, with members that apply each step immediately.
 fn settle(
     mut now: Timestamp,
     from: &InUse,
@@ -52,8 +52,7 @@ fn settle(
     panic!("never settles");
 }
 
-/// Clients may have what was told before or after, members show either certificate, and have started with
-/// either list.
+/// Asserts that members and clients accept each other with any mix of the old and new certificates and CA bundles.
 fn assert_all_trust_each_other(before: &InUse, after: &InUse) {
     let trusts =
         |list: &[String], pair: &Pair| list.iter().any(|it| leads_to(&pair.certificate, it));
@@ -139,7 +138,7 @@ fn a_users_own_certificate_is_checked_and_comes_after_its_authority() {
     let for_servers = first.next_with(&wanted, Others::Refused).expect("a step");
     assert_eq!(
         for_servers.accepted, first.accepted,
-        "whoever asks that authority gets a certificate"
+        "the external CA issues certificates to any requester"
     );
     let refused =
         |own: &ExternalCertificate, now| own.check(&names(), now).expect_err("unsound").to_string();
@@ -164,10 +163,10 @@ fn a_user_gets_another_certificate_when_all_clients_do() {
     let (signers, first) = begun();
     let of_user = |in_use: &InUse, has: &Pair, signers: &Signers, day| {
         let next = in_use.of_user("billing", Some(has.clone()), signers, day);
-        next.expect("a certificate").expect("somebody signs")
+        next.expect("a certificate").expect("a signing CA")
     };
     let has = first.of_user("billing", None, &signers, day(0));
-    let has = has.expect("a certificate").expect("somebody signs");
+    let has = has.expect("a certificate").expect("a signing CA");
     assert_eq!(of_user(&first, &has, &signers, day(200)), has);
     assert_ne!(of_user(&first, &has, &signers, day(250)), has, "in time");
     let others = Signers::new("demo", day(1)).expect("authorities");
@@ -191,7 +190,7 @@ fn a_cluster_of_an_earlier_release_gets_keys_that_all_clients_know_and_nobody_ne
     assert_eq!(last.accepted, first.accepted, "no member restarts for it");
     let has = first.user.clone();
     let user = last.of_user("billing", Some(has), &signers, day(1));
-    let user = user.expect("a certificate").expect("somebody signs");
+    let user = user.expect("a certificate").expect("a signing CA");
     assert!(!is_for_ed25519(&user.certificate));
 }
 
@@ -218,7 +217,7 @@ fn who_reads_his_secret_once_a_year_is_served_while_an_earlier_authority_is_succ
             for client in &clients {
                 let is_served = trusts(&client.authorities, &in_use.server)
                     && trusts(&in_use.accepted, &client.user);
-                assert!(is_served, "month {month}, look {look}");
+                assert!(is_served, "month {month}, reconcile {look}");
             }
         }
         clients.push(in_use.clone());
@@ -246,7 +245,7 @@ fn an_authority_that_a_user_has_put_in_place_of_the_operators_stays() {
 fn a_certificate_for_those_with_a_password_has_no_common_name() {
     let (signers, first) = begun();
     let made = first.nameless(None, &signers, day(0));
-    let made = made.expect("a certificate").expect("somebody signs");
+    let made = made.expect("a certificate").expect("a signing CA");
     let (_, pem) = x509_parser::pem::parse_x509_pem(made.certificate.as_bytes()).expect("PEM");
     let certificate = pem.parse_x509().expect("a certificate");
     assert_eq!(certificate.subject().iter_common_name().count(), 0);

@@ -1,40 +1,40 @@
-//! What is wanted of certificates.
-//!
-//! Owns: who signs for whom, with a certificate of the user's own and without one.
+//! The desired certificates of a cluster, and the CA that signs each, with or without a user-supplied server
+//! certificate.
 
 use jiff::Timestamp;
 
 use crate::tls::{Authorities, ExternalCertificate, Pair, Signers, TlsFailed, authority::Holder};
 
-/// What is wanted of certificates.
+/// Inputs that determine which certificates a cluster should have.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
-    /// Who signs for the cluster.
+    /// The cluster's client and peer CAs.
     pub signers: &'a Signers,
-    /// The user's own certificate for the members, if one is to be used.
+    /// The user-supplied server certificate, if one is configured.
     pub own: Option<&'a ExternalCertificate>,
-    /// Names under which clients look for members.
+    /// DNS names and IP addresses that clients use to reach members.
     pub names: &'a [String],
-    /// Names under which members look for each other.
+    /// DNS names that members use to reach each other.
     pub peer_names: &'a [String],
-    /// Whether every member that runs has started with the lists of whom members trust.
+    /// Whether every running member was started with the current CA bundles.
     pub members_know: bool,
-    /// Whether every member shows what is in use: its files may be old.
+    /// Whether every member serves the current certificate. Mounted Secret files can be stale.
     pub members_show: bool,
-    /// Now.
+    /// The current time.
     pub now: Timestamp,
 }
 
-/// Whether those who have signed for the members may sign for clients as well. They sign for everybody else who asks.
+/// Whether members accept client certificates from the external CA that signed their server certificate. That CA may
+/// also issue certificates to unrelated requesters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Others {
-    /// They may.
+    /// Members also accept client certificates from the external CA.
     Accepted,
-    /// Only the cluster's own authorities may.
+    /// Members accept client certificates only from the cluster's own CAs.
     Refused,
 }
 
-/// Those who sign now and next.
+/// Returns the certificates of the current and the next CA.
 pub(super) fn both(signers: &Authorities) -> Vec<String> {
     let Authorities { current, next } = signers;
     vec![current.certificate.clone(), next.certificate.clone()]
@@ -62,7 +62,7 @@ impl Wanted<'_> {
         self.signers.peers.issue(holder, self.now)
     }
 
-    /// Who signs what members show.
+    /// Returns the CAs that clients must trust to verify the server certificate.
     pub(super) fn authorities(&self) -> Vec<String> {
         match self.own {
             Some(own) => own.authorities.clone(),
@@ -70,7 +70,7 @@ impl Wanted<'_> {
         }
     }
 
-    /// Who signs what clients show.
+    /// Returns the CAs that members must trust to verify client certificates.
     pub(super) fn accepted(&self, others: Others) -> Vec<String> {
         let own = self.own.iter().filter(|_| others == Others::Accepted);
         let own = own.flat_map(|own| own.authorities.clone());
