@@ -1,7 +1,7 @@
-//! Runs the linearizability checker on an exported history file that it reads from standard input.
+//! Runs the linearizability checker on an exported history file, read from standard input.
 //!
-//! Prints one line per history: `linearizable`, `not-linearizable` or `undecided`.
-//! `chaos/porcupine` compares these verdicts with Porcupine's.
+//! Prints one line per history: `linearizable`, `not-linearizable` or `undecided`. `chaos/porcupine` compares these
+//! verdicts with Porcupine's.
 
 use std::{io, process::ExitCode};
 

@@ -1,89 +1,87 @@
-//! What the operator did that can cost data, each with what was there just before.
+//! Records of operator calls that can destroy data, each with the data placement just before it. The
+//! [`crate::invariants`] decide which calls are violations.
 //!
-//! Owns: the shape of such a call, and who had the data when it was made.
-//! Always holds: it is a call of the operator that was carried out; what people, nodes and
-//! faults do is none. What was there is read off objects and disks, not off what anybody says.
-//! Deliberately does not know: which of them are wrong; that is for the [`crate::invariants`].
+//! Only calls of the operator that took effect are recorded. The placement is read from objects and disks, not from the
+//! status.
 
 use std::{collections::BTreeSet, time::Duration};
 
-/// One call of the operator that was carried out.
+/// An operator call that took effect and can destroy data or disrupt a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DestructiveCall {
-    /// When it was sent, since the world began.
+    /// The time at which the call was sent, since the start of the run.
     pub at: Duration,
-    /// The call, as evidence: `DELETE pods demo-1`.
+    /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
-    /// What it does.
     pub act: Act,
-    /// Who had the data of the cluster that it is about, if it is about one.
+    /// The data placement of the affected cluster, if any, just before the call.
     pub before: Holdings,
 }
 
-/// What it does.
+/// The effect of a [`DestructiveCall`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// The member with this ID leaves the membership.
+    /// Removes the member with this ID from the membership.
     RemovesMember(u64),
-    /// The volumes of these claims are deleted, at once or with the pods that use them.
+    /// Deletes the volumes of these PVCs, immediately or with the pods that use them.
     DropsVolumes(BTreeSet<String>),
-    /// A member is told to begin a new cluster with its data; all others are members no more.
+    /// Starts a member with `force-new-cluster`, which drops all other members.
     BeginsAnew,
-    /// This object, which belongs to no cluster, is written or deleted.
+    /// Writes or deletes this object, which belongs to no cluster.
     TouchesStranger(String),
-    /// Nothing that can cost data, in a cluster that the user wants left alone.
+    /// Destroys no data, but changes a cluster that the user has put on hold.
     Disturbs(Wish),
 }
 
-/// What a user has said of a cluster that runs.
+/// A user's restriction on changes to a running cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wish {
-    /// Its members are to be left as they are.
+    /// The cluster is paused: the operator must not change its members.
     Paused,
-    /// Those that are well are restarted once he approves.
+    /// The operator may restart healthy members only after the user approves.
     NotNow,
 }
 
-/// Who has the data of a cluster at one moment.
+/// The members and volumes that hold a cluster's data at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holdings {
-    /// Wanted members; `None` when the user has deleted the cluster.
+    /// The desired cluster size; `None` if the user has deleted the cluster.
     pub wanted: Option<u32>,
-    /// IDs of the voters; `None` when no member tells them.
+    /// IDs of the voters; `None` if no member reports the membership.
     pub voters: Option<BTreeSet<u64>>,
     /// IDs of the learners.
     pub learners: BTreeSet<u64>,
-    /// Every volume that the cluster's pods have, or had.
+    /// Every volume that the cluster's pods use or have used.
     pub volumes: Vec<Volume>,
 }
 
-/// A volume and what is on it.
+/// A volume and the member data on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Volume {
-    /// Its claim.
+    /// The name of the PVC.
     pub claim: String,
-    /// Whether a member can still be started on it: its claim is there, and so is a node for it.
+    /// Whether a member can still start on the volume: its PVC and a suitable node exist.
     pub in_reach: bool,
-    /// Whether its claim was deleted, so that it lasts only as long as its pod.
+    /// Whether the PVC was deleted, so that the volume lasts only as long as its pod.
     pub going: bool,
-    /// The data on it that a member would start on.
+    /// The data directories on the volume from which a member could start.
     pub data: Vec<Data>,
 }
 
-/// The data of one member.
+/// One member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Data {
-    /// The member's ID.
+    /// The etcd member ID.
     pub member: u64,
-    /// Index of the last entry that it knows to be committed.
+    /// The index of the last Raft entry that the member knows to be committed.
     pub committed: u64,
-    /// Claims of the other volumes that have this entry too.
+    /// The PVCs of the other volumes that also have that entry.
     pub also_on: BTreeSet<String>,
 }
 
 impl Holdings {
-    /// The voters that have their data, whether they serve or not. Where nobody tells the voters,
-    /// whoever has data counts as one.
+    /// Returns the IDs of the voters that have their data, running or not. If the membership is unknown, every member
+    /// with data counts.
     #[must_use]
     pub fn holders(&self) -> BTreeSet<u64> {
         let in_reach = self.volumes.iter().filter(|volume| volume.in_reach);
@@ -92,7 +90,7 @@ impl Holdings {
         members.filter(votes).collect()
     }
 
-    /// The data on the volumes of these claims.
+    /// Returns the data directories on the volumes of these PVCs, each with its PVC name.
     pub fn data_on<'a>(
         &'a self,
         claims: &'a BTreeSet<String>,
@@ -104,12 +102,12 @@ impl Holdings {
 
 #[cfg(test)]
 pub(crate) mod example {
-    //! Short notation for such calls in tests: member N has its data on the claim `data-N`.
+    //! Test helpers that build destructive calls. Member N has its data on the PVC `data-N`.
 
     use super::*;
     use crate::Observation;
 
-    /// A cluster of voters 1 to `voters`, of which `holders` have their data, all of it alike.
+    /// Returns a cluster with voters 1 to `voters`, of which `holders` have identical data.
     pub(crate) fn holdings(wanted: u32, voters: u64, holders: &[u64]) -> Holdings {
         let claims = |but: u64| {
             let others = holders.iter().filter(move |id| **id != but);
@@ -129,7 +127,7 @@ pub(crate) mod example {
         }
     }
 
-    /// A look that finds one.
+    /// Returns an observation that contains one destructive call.
     pub(crate) fn done(act: Act, before: Holdings) -> Observation {
         Observation {
             destructive_calls: vec![DestructiveCall {
@@ -142,7 +140,7 @@ pub(crate) mod example {
         }
     }
 
-    /// The claims of these members.
+    /// Returns the PVC names of these members.
     pub(crate) fn claims(members: &[u64]) -> BTreeSet<String> {
         members.iter().map(|id| format!("data-{id}")).collect()
     }

@@ -1,10 +1,8 @@
-//! Liveness: from every state a calm world reaches the spec.
+//! Liveness check: once faults and edits stop, the cluster converges to its spec from every state.
 //!
-//! Owns: what calm is, and what it means to have arrived.
-//! Always holds: in calm nothing goes wrong any more, mistakes are taken back, caches catch up, and
-//! whatever can go on goes on. Two orders are followed to their end: the world goes as far as it
-//! can between two passes, or the operator does between two steps of the world. Both are functions
-//! of the world, so each way is followed only to where it meets one that is known to end well.
+//! A fault-free run reverts bad edits, refreshes the caches and takes every enabled step. Two deterministic schedules
+//! are checked: one prefers steps of etcd and Kubernetes, the other prefers reconcile passes. A run ends early when it
+//! reaches a state that is already known to converge.
 
 use crate::{
     decision::Decisions,
@@ -19,40 +17,40 @@ use crate::{
     },
 };
 
-/// Steps after which a way is taken to go round in circles.
+/// The number of steps after which a run counts as a livelock.
 const ENDLESS: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
-    /// The world, as far as it can.
+    /// etcd and Kubernetes take all their steps before the next reconcile pass.
     World,
-    /// The operator, as far as it can.
+    /// The operator reconciles until nothing changes before each step of etcd or Kubernetes.
     Operator,
 }
 
-/// A way that does not end well.
+/// A fault-free run that gets stuck or breaks a safety rule.
 pub struct Lost {
-    /// The steps taken in calm, each with the world before it.
+    /// The steps of the run, each with the state before it.
     pub taken: Vec<(Step, World)>,
-    /// The rule that is broken at the end.
+    /// The rule that the run breaks.
     pub broken: Broken,
 }
 
-/// The states from which calm is known to end well.
+/// Checks convergence and remembers, for each schedule, the states that are known to converge.
 pub struct Calm {
     by_order: [(Order, Prints); 2],
 }
 
 impl Calm {
-    /// None is known yet.
     pub fn new() -> Self {
         Self { by_order: [Order::World, Order::Operator].map(|order| (order, Prints::new())) }
     }
 
-    /// Follows a state until the spec is reached.
+    /// Runs `world` without further faults until it matches the spec, once for each schedule.
     ///
     /// # Errors
-    /// [`Broken::Stuck`] where it ends otherwise, or the rule that is broken on the way.
+    ///
+    /// The run, with [`BrokenRule::Stuck`] if it does not converge, or with the safety rule that it breaks.
     pub fn follow(&mut self, world: &World, decisions: &mut Decisions<'_>) -> Result<(), Lost> {
         let calmed = calmed(world);
         if is_doomed(&calmed) {
@@ -63,7 +61,7 @@ impl Calm {
             let (mut way, mut taken) = (Vec::new(), Vec::new());
             loop {
                 let print = Packed::new(&world).fingerprint();
-                // Too much is lost: only the user's word could help, which is not modelled.
+                // A permanent quorum loss needs a user-approved recovery, which is not modelled.
                 if well.has(print) || world.is_lost_for_good() {
                     break;
                 }
@@ -89,8 +87,8 @@ impl Calm {
     }
 }
 
-/// The only voter runs on a volume that is being deleted: whatever is done, its data goes with it.
-/// The operator says so and leaves it to the user.
+/// Whether the only voter's PVC is being deleted. No action can save its data, so the operator reports that and waits
+/// for the user.
 fn is_doomed(world: &World) -> bool {
     let mut voters = world.voters();
     match (voters.next(), voters.next()) {
@@ -99,7 +97,7 @@ fn is_doomed(world: &World) -> bool {
     }
 }
 
-/// Nothing goes wrong any more.
+/// Returns `world` with fresh caches, a valid spec, no pending proposal and no fault or edit budget.
 fn calmed(world: &World) -> World {
     let mut calmed = World { cache: None, left: Left { edits: 0, faults: 0 }, ..*world };
     calmed.kube.bad = false;
@@ -118,7 +116,7 @@ fn next(world: &World, order: Order, decisions: &mut Decisions<'_>) -> Option<(S
         Order::World => go_on(world).or_else(|| look(Age::Settled)),
         Order::Operator => look(Age::Settled).or_else(|| go_on(world)),
     };
-    // Deadlines pass only when nothing else happens.
+    // Timeouts expire only when no other step is enabled.
     going_on.or_else(|| look(Age::Old))
 }
 
@@ -135,7 +133,7 @@ fn go_on(world: &World) -> Option<(Step, Next)> {
     first
 }
 
-/// The spec is reached, and the operator is content.
+/// Whether the cluster matches the spec and the planner has nothing to do or wait for.
 fn has_arrived(world: &World, decisions: &mut Decisions<'_>) -> bool {
     let size = usize::from(world.kube.size);
     let picture = Picture::of(world, Age::Settled, None);
@@ -170,5 +168,5 @@ fn is_clear(member: &Member, seen: &Seen) -> bool {
 fn stuck(world: &World, decisions: &Decisions<'_>) -> String {
     let picture = Picture::of(world, Age::Old, None);
     let words = decisions.in_words(&picture);
-    format!("{world}\n     where the operator, after ten minutes: {words}")
+    format!("{world}\n     operator's plan after ten minutes: {words}")
 }

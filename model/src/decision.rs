@@ -1,8 +1,7 @@
-//! The planner's decision on a picture, as the model understands it.
+//! Runs the real planner, audit and status code on an [`OperatorView`] and translates the result into the model's
+//! types.
 //!
-//! Owns: asking the planner, the auditor and the reporter, once for each picture.
-//! Always holds: the real code decides; here its answer is only translated. A picture that was seen
-//! before is answered from memory, which changes nothing since the planner is a function.
+//! Results are memoized by view, which is sound because the planner is a pure function.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -27,10 +26,10 @@ use crate::{
     world::{File, Record, SLOTS},
 };
 
-/// A planner: the real one, or one with a planted fault.
+/// A planner function: the real one, or one with a planted bug.
 pub type Planner<'a> = &'a dyn Fn(&Desired, &Observed, Timestamp) -> Plan;
 
-/// A change, by ordinal.
+/// A planned action, with the member identified by its ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Act {
     Add(u8),
@@ -41,23 +40,23 @@ pub enum Act {
     DeleteClaim(u8),
 }
 
-/// A plan and the status that goes with it.
+/// A plan and the resulting status, in the model's types.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// Pods that the StatefulSet should have.
+    /// The desired replica count of the StatefulSet.
     pub replicas: Option<u8>,
     /// Every member's configuration file.
     pub files: Option<[File; SLOTS]>,
     pub act: Option<Act>,
-    /// The number of first members whose volumes are to be seeded.
+    /// The number of initial members whose volumes are to be seeded.
     pub seeds: Option<u8>,
-    /// What the status says afterwards.
+    /// The member entries of the resulting status.
     pub records: [Record; SLOTS],
-    /// Whether the status has the cluster's ID afterwards.
+    /// Whether the resulting status has the cluster ID.
     pub has_id: bool,
-    /// Nothing to do and nothing to wait for.
+    /// Whether the plan has no action and waits for nothing.
     pub settled: bool,
-    /// A rule of the plan's own audit that it breaks.
+    /// The first audit rule that the plan breaks.
     pub finding: Option<String>,
 }
 
@@ -80,17 +79,17 @@ impl<'a> Decisions<'a> {
         }
     }
 
-    /// Pictures on which the planner was asked.
+    /// Returns the number of distinct views that the planner was run on.
     pub fn asked(&self) -> usize {
         self.all.len()
     }
 
-    /// Learners that etcd allows at once.
+    /// Returns the maximum number of learners that this etcd version allows.
     pub fn learner_limit(&self) -> usize {
         self.learner_limit
     }
 
-    /// The decision on a picture.
+    /// Returns the decision for a view, running the planner only if it is not cached.
     pub fn on(&mut self, picture: &Picture) -> &Decision {
         let key = picture.key();
         let index = match self.by_picture.get(&key) {
@@ -106,7 +105,7 @@ impl<'a> Decisions<'a> {
         &self.all[usize::try_from(index).unwrap_or(usize::MAX)]
     }
 
-    /// The decision on a picture in the operator's words, for traces.
+    /// Returns the planned action or waiting reason for a view, as text for traces.
     pub fn in_words(&self, picture: &Picture) -> String {
         let (_, _, plan) = self.plan(picture);
         match (&plan.action, &plan.waiting) {
@@ -157,8 +156,7 @@ fn act(action: &Action) -> Act {
         Action::RemoveMember { ordinal, why, .. } => Act::Remove(slot(ordinal), *why),
         Action::RestartPod { ordinal, why, .. } => Act::Restart(slot(ordinal), *why),
         Action::DeleteClaim { ordinal, .. } => Act::DeleteClaim(slot(ordinal)),
-        // Sizes of volumes and databases never change here, no alarm is ever raised, nobody asks for a recovery,
-        // for TLS, or for another release, and all members are the operator's.
+        // The model has no volume or database growth, alarms, quorum recovery, TLS, upgrades or external members.
         Action::WakeKubelet { .. }
         | Action::UpdateImage { .. }
         | Action::GrowVolume { .. }
@@ -176,7 +174,7 @@ fn act(action: &Action) -> Act {
     }
 }
 
-/// The same hash in every run.
+/// An unseeded hasher, so that every run produces the same hashes.
 #[derive(Default)]
 struct Folding(u64);
 

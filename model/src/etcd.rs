@@ -1,9 +1,9 @@
-//! etcd's rules: who leads, what it refuses, how a member starts.
+//! Models etcd: leader election, membership changes and member startup.
 //!
-//! Owns: the membership. The rules are those of etcd 3.5 and 3.6 with `strict-reconfig-check`, as
-//! `etcdserver/server.go` and `bootstrap.go` have them.
-//! Always holds: there is a leader only while a majority of voters runs, and it is one of them.
-//! Deliberately does not know: the operator. A learner that runs counts as in sync.
+//! The rules are those of etcd 3.5 and 3.6 with `strict-reconfig-check` (`etcdserver/server.go`, `bootstrap.go`). A
+//! running learner counts as in sync.
+//!
+//! Invariants: a leader exists only while a majority of the voters is running, and is one of them.
 
 use crate::{
     safety::Broken,
@@ -13,18 +13,18 @@ use crate::{
     },
 };
 
-/// Voters that make a majority.
+/// Returns the number of voters that form a majority.
 pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
 
 impl World {
-    /// Whether the process of this ordinal's member runs.
+    /// Whether the etcd process at this ordinal is running.
     pub fn runs(&self, slot: usize) -> bool {
         self.kube.slots[slot].pod == Pod::Running
     }
 
-    /// Ordinals of the voters.
+    /// Returns the ordinals of the voters.
     pub fn voters(&self) -> impl Iterator<Item = usize> + '_ {
         slots().filter(|slot| self.members[*slot].role == Role::Voter)
     }
@@ -38,7 +38,7 @@ impl World {
         self.formed && self.live() >= quorum(self.voters().count())
     }
 
-    /// Whether requests are answered.
+    /// Whether the cluster has a leader and so serves requests.
     pub fn serves(&self) -> bool {
         self.leader.is_some()
     }
@@ -48,7 +48,7 @@ impl World {
         learners.count()
     }
 
-    /// What follows at once from who runs: a cluster forms, a leader is one no more.
+    /// Applies the immediate effects of a member starting or stopping: the cluster bootstraps, or loses its leader.
     pub fn settle(&mut self) {
         if !self.formed {
             self.form();
@@ -62,7 +62,8 @@ impl World {
         }
     }
 
-    /// Members whose files say `new` form the cluster once a majority of them runs; those that do not are voters all the same.
+    /// Bootstraps the cluster once a majority of the members with `initial-cluster-state: new` is running. All of them
+    /// become voters.
     fn form(&mut self) {
         let founders = || slots().filter(|slot| self.kube.slots[*slot].file == File::New);
         let running = founders().filter(|slot| self.runs(*slot)).count();
@@ -76,8 +77,8 @@ impl World {
         self.formed = true;
     }
 
-    /// Whether etcd takes this change now. It adds only while all voters are connected, and removes
-    /// only what leaves a majority of those that are.
+    /// Whether etcd accepts this membership change. It adds a member only while all voters are connected, and removes a
+    /// voter only if a connected majority remains.
     pub fn takes(&self, change: Proposal, learner_limit: usize) -> bool {
         let voters = self.voters().count();
         self.serves()
@@ -104,8 +105,7 @@ impl World {
             }
     }
 
-    /// Makes a change whose time has come. What is not as it was when it was asked for is refused
-    /// by etcd: an ordinal that is taken, a member that is gone.
+    /// Commits a membership change. Does nothing if the change is obsolete: the ordinal is taken or the member is gone.
     pub fn change(&mut self, change: Proposal) {
         match change {
             Proposal::Add(slot) => {
@@ -125,7 +125,7 @@ impl World {
         self.settle();
     }
 
-    /// What names the member is from now on about an earlier one; its process ends.
+    /// Removes a member and stops its process. Its status entry and configuration file then refer to an earlier member.
     fn remove(&mut self, slot: usize) {
         if self.members[slot].role == Role::None {
             return;
@@ -145,7 +145,7 @@ impl World {
         }
     }
 
-    /// Starts the container of a pod that has none running. None: nothing comes of it.
+    /// Starts the container of a pod that is not running. Returns `None` if the state does not change.
     pub fn start(&self, slot: usize) -> Option<Result<Self, Broken>> {
         let seen = self.kube.slots[slot];
         let waits =
@@ -163,7 +163,7 @@ impl World {
         world.kube.slots[slot].pod = pod;
         if pod == Pod::Running && self.members[slot].role != Role::None {
             let member = &mut world.members[slot];
-            // Of a first member that has told nobody anything, nobody knows that it had data.
+            // If an initial member never published itself, its peers cannot know that it had data.
             let voted = member.role == Role::Voter && member.told != Told::Name;
             if voted && member.data == Data::Lost {
                 return Some(Err(Broken::Forgotten(small(slot))));
@@ -174,7 +174,7 @@ impl World {
         Some(Ok(world))
     }
 
-    /// What becomes of a container that starts. None: it goes on trying.
+    /// Returns the pod's state after its container starts, or `None` if etcd keeps retrying to join.
     fn outcome(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
         let others_run = slots().any(|other| {
@@ -184,11 +184,11 @@ impl World {
             File::None => Pod::SaidNoFile,
             File::New if !self.formed => Pod::Running,
             _ if member.role == Role::None => Pod::Crashed,
-            // It is not in the membership that the others tell it.
+            // The configured member ID is not in the membership that its peers report.
             File::Earlier => Pod::SaidNoData,
             _ if member.data == Data::Here => Pod::Running,
             File::Started => Pod::SaidNoData,
-            // "has already been bootstrapped", "no match found"
+            // etcd exits with "has already been bootstrapped" or "no match found".
             File::New | File::Join if member.told == Told::All => Pod::SaidNoData,
             File::New => Pod::Running,
             File::Join if others_run => Pod::Running,
@@ -196,7 +196,7 @@ impl World {
         })
     }
 
-    /// A member that runs tells the others where it serves.
+    /// Step: a running member publishes its client URLs to the cluster.
     pub fn publish(&self, slot: usize) -> Option<Self> {
         let member = self.members[slot];
         let news = member.role != Role::None && member.told != Told::All;
@@ -207,7 +207,7 @@ impl World {
         })
     }
 
-    /// A voter becomes leader.
+    /// Step: a running voter is elected leader.
     pub fn elect(&self, slot: usize) -> Option<Self> {
         let may = self.members[slot].role == Role::Voter && self.runs(slot);
         (may && self.leader.is_none() && self.has_quorum()).then(|| {
@@ -217,7 +217,7 @@ impl World {
         })
     }
 
-    /// The member's data directory is emptied, and its process ends.
+    /// Fault: the member's data directory is emptied and its process exits.
     pub fn lose_data(&self, slot: usize) -> Option<Self> {
         (self.members[slot].data == Data::Here).then(|| {
             let mut world = *self;
@@ -228,7 +228,7 @@ impl World {
         })
     }
 
-    /// A process that runs ends.
+    /// Marks the member's container as crashed if it is running.
     pub fn stop(&mut self, slot: usize) {
         let pod = &mut self.kube.slots[slot].pod;
         if *pod == Pod::Running {
@@ -236,8 +236,8 @@ impl World {
         }
     }
 
-    /// Whether too many voters have lost their data for a majority ever to answer again. A first
-    /// member that is taken for one that has started never comes back without data either.
+    /// Whether so many voters have lost their data that quorum can never return. An initial member that never had data
+    /// but is configured as started counts as lost.
     pub fn is_lost_for_good(&self) -> bool {
         let voters = self.voters().count();
         let lost = self.voters().filter(|slot| match self.members[*slot].data {
@@ -250,7 +250,7 @@ impl World {
 }
 
 impl Member {
-    /// Its data is gone.
+    /// Marks the member's data as lost, if it had any.
     pub fn lose_data(&mut self) {
         if self.data == Data::Here {
             self.data = Data::Lost;

@@ -1,14 +1,12 @@
-//! What the StatefulSet controller, the kubelet and the volume controllers do, and what goes wrong
-//! with pods and volumes.
+//! Models Kubernetes: the StatefulSet controller, the kubelet, PVC deletion, stale caches and spec edits.
 //!
-//! Owns: pods, claims, and how a cache that lags falls behind.
-//! Always holds: a claim that is being deleted stays while a pod holds it; a pod's claim is made
-//! before it. Nobody looks for the claim of a pod that exists.
+//! Invariants: a deleted PVC remains while a pod uses it. A PVC is created together with its pod, and never for a pod
+//! that already exists.
 
 use crate::world::{Cache, Claim, Pod, SLOTS, Set, Template, Volume, World};
 
 impl World {
-    /// The StatefulSet controller makes a missing pod, and its claim.
+    /// Step: the StatefulSet controller creates a missing pod and its PVC.
     pub fn create(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         if slot >= usize::from(set.replicas) || self.kube.slots[slot].pod != Pod::None {
@@ -29,14 +27,14 @@ impl World {
         Some(world)
     }
 
-    /// The StatefulSet controller deletes a pod that is one too many.
+    /// Step: the StatefulSet controller deletes a pod whose ordinal is beyond the replica count.
     pub fn scale_down(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         let beyond = slot >= usize::from(set.replicas);
         (beyond && self.has_pod_to_stay(slot)).then(|| self.with_pod_ending(slot))
     }
 
-    /// Somebody deletes a pod.
+    /// Fault: a pod is deleted.
     pub fn delete_pod(&self, slot: usize) -> Option<Self> {
         self.has_pod_to_stay(slot).then(|| self.with_pod_ending(slot))
     }
@@ -52,7 +50,7 @@ impl World {
         world
     }
 
-    /// The kubelet has ended a pod that was deleted.
+    /// Step: the kubelet finishes terminating a deleted pod.
     pub fn gone(&self, slot: usize) -> Option<Self> {
         (self.kube.slots[slot].pod == Pod::Ending).then(|| {
             let mut world = *self;
@@ -66,7 +64,7 @@ impl World {
         })
     }
 
-    /// A claim that nobody holds any more goes, with the data.
+    /// Step: a deleted PVC that no pod uses is removed, with its data.
     pub fn claim_gone(&self, slot: usize) -> Option<Self> {
         let seen = self.kube.slots[slot];
         let held = !matches!(seen.pod, Pod::None | Pod::Pending);
@@ -85,7 +83,7 @@ impl World {
         })
     }
 
-    /// Somebody deletes a claim.
+    /// Fault: a PVC is deleted.
     pub fn delete_claim(&self, slot: usize) -> Option<Self> {
         (self.kube.slots[slot].claim == Claim::Bound).then(|| {
             let mut world = *self;
@@ -94,7 +92,7 @@ impl World {
         })
     }
 
-    /// A container ends for a reason that says nothing.
+    /// Fault: a container exits for a reason unrelated to its data.
     pub fn crash(&self, slot: usize) -> Option<Self> {
         self.runs(slot).then(|| {
             let mut world = *self;
@@ -104,7 +102,7 @@ impl World {
         })
     }
 
-    /// From now on the operator reads Kubernetes as it is at this moment.
+    /// Fault: the operator's caches stop updating and keep the current Kubernetes state.
     pub fn freeze(&self) -> Option<Self> {
         self.cache.is_none().then_some(Self {
             cache: Some(Cache {
@@ -117,12 +115,12 @@ impl World {
         })
     }
 
-    /// The caches have caught up.
+    /// Step: the operator's caches catch up.
     pub fn thaw(&self) -> Option<Self> {
         self.cache.is_some().then_some(Self { cache: None, ..*self })
     }
 
-    /// The user wants another size.
+    /// Edit: the user changes `spec.size`.
     pub fn resize(&self, size: u8) -> Option<Self> {
         (self.kube.size != size).then(|| {
             let mut world = *self;
@@ -131,7 +129,7 @@ impl World {
         })
     }
 
-    /// The user changes what members start from, to something with which they do.
+    /// Edit: the user makes a valid change to the pod template, which outdates all existing pods.
     pub fn edit(&self) -> Self {
         let mut world = *self;
         let earlier = |template: &mut Template| {
@@ -154,7 +152,7 @@ impl World {
         world
     }
 
-    /// The user makes a mistake, or takes it back.
+    /// Edit: the user breaks the pod template so that no member starts (`bad`), or reverts that edit.
     pub fn mistake(&self, bad: bool) -> Option<Self> {
         (self.kube.bad != bad).then(|| {
             let mut world = *self;
@@ -163,8 +161,7 @@ impl World {
         })
     }
 
-    /// The operator writes the StatefulSet. What a cache that lags says of the template may be out
-    /// of date by the time it is written.
+    /// Writes the StatefulSet for the operator. A template that was built from a stale cache may already be outdated.
     pub fn declare_set(&mut self, set: Set) {
         let outdated = self.cache.is_some_and(|cache| cache.edited);
         let template = match set.template {

@@ -1,24 +1,19 @@
-//! A model check of the planner: every interleaving of its passes, faults, edits and the steps of
-//! etcd and Kubernetes, exhaustively within stated bounds.
+//! Model checker for the planner. It explores every interleaving of reconcile passes, faults, spec edits, and steps of
+//! etcd and Kubernetes, within given bounds.
 //!
-//! Owns: an abstract cluster of up to five members. The planner, its audit and the reporter are the
-//! real ones; around them is a world of small values that moves one step at a time.
-//! Always holds: no IO, no clock, no entropy: the same bounds give the same states in the same order.
-//! Deliberately does not know: networks, Kubernetes' API, how a pass is carried out; the simulator
-//! has those.
+//! The planner, its audit and the status code are the real ones. They run against an abstract cluster of up to five
+//! members. The search uses no IO, clock or randomness, so the same bounds give the same states in the same order.
 //!
-//! Read in this order: `world` what there is, `etcd` and `kubernetes` how it moves, `picture` what the
-//! operator sees of it (`terms`: in its own types), `decision` what the planner makes of that, `pass`
-//! what comes of it, `safety` and `calm` what must hold, `steps` and `search` how every way is tried.
+//! Reading order: `world` (the state), `etcd` and `kubernetes` (transitions), `operator_view` and `translate` (the
+//! planner's input), `decision` (its output), `reconcile` (the effects), `safety` and `convergence` (the properties),
+//! `steps` and `search` (the exploration). [`trust`] is a separate model of certificate rotation.
 //!
-//! [`trust`] is a world of its own, with the certificates instead of the members.
-//!
-//! What is not modelled: recovery of a lost quorum on the user's word, alarms, volumes that grow,
-//! the steps of seeding a new cluster, learners that lag, upgrades between versions, configuration files that reach a pod late, and a
-//! world that moves between a look and the act that follows from it. One age holds for all that has
-//! one: a pod that is old beside one that is young is not seen.
+//! Not modelled: networks, the Kubernetes API and the executor (the simulator covers those), user-approved quorum
+//! recovery, alarms, volume expansion, the individual seeding steps, lagging learners, version upgrades, late
+//! configuration files, and changes between an observation and the resulting action. All timestamps in a view have the
+//! same age, so an old pod never appears beside a new one.
 
-// Nobody else uses this crate: a comment is there where it says something.
+// This crate is internal, so only items that need an explanation are documented.
 #![allow(missing_docs)]
 
 mod calm;

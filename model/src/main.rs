@@ -1,7 +1,6 @@
-//! The command: how far to look, progress while it looks, and what it found.
+//! Command line of the model checker: parses the bounds, and prints progress and the result.
 //!
-//! Owns: arguments, the clock, and exit codes: 0 nothing found, 1 a safety rule broken, 2 the spec
-//! not reached, 64 bad input.
+//! Exit codes: 0 no violation, 1 safety violation, 2 no convergence, 64 invalid arguments.
 
 use std::{
     process::ExitCode,
@@ -12,40 +11,41 @@ use clap::Parser;
 use model::{Bounds, Broken, Progress, Report, search, trust};
 use operator::{plan::plan, version::EtcdVersion};
 
-// Most of the time goes into texts that live for microseconds.
+// Most of the run time is spent allocating short-lived strings.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Checks the planner against an abstract cluster, exhaustively within bounds.
+/// Model-check the operator's planner against an abstract etcd cluster, exhaustively within the given bounds.
 #[derive(Parser)]
 struct Arguments {
-    /// The largest size, up to 5; clusters begin with any up to it.
+    /// Largest cluster size, at most 5. Every initial size up to this one is checked.
     #[arg(long, default_value_t = 3)]
     sizes: u8,
-    /// Edits of the spec: another size, another template, one with which no member starts.
+    /// Maximum number of spec edits per run: a resize, a pod template change, or a template with which no member
+    /// starts.
     #[arg(long, default_value_t = 1)]
     edits: u8,
-    /// Faults: crashes, losses, deletions, stale caches, an operator that dies in the middle.
+    /// Maximum number of faults per run: member crashes, data loss, deletions, stale caches and operator crashes.
     #[arg(long, default_value_t = 1)]
     faults: u8,
-    /// Version of etcd: 3.6 allows two learners at once.
+    /// etcd version to model. 3.6 allows two learners at a time.
     #[arg(long, default_value = "3.5.21")]
     version: EtcdVersion,
-    /// Looks at certificates instead: whether all accept each other while people want other authorities up to
-    /// `--edits` times.
+    /// Check certificate rotation instead: no TLS connection may be rejected while the CAs change up to `--edits`
+    /// times.
     #[arg(long)]
     trust: bool,
-    /// Ends unfinished after this many states; each takes about 80 bytes.
+    /// Stop the search after this many states. Each state takes about 80 bytes of memory.
     #[arg(long, default_value_t = 200_000_000)]
     states: usize,
 }
 
-#[expect(clippy::disallowed_methods, reason = "progress is told in real time")]
+#[expect(clippy::disallowed_methods, reason = "progress is reported in real time")]
 fn main() -> ExitCode {
     operator::broken_pipe::exit_quietly();
     let arguments = Arguments::parse();
     if usize::from(arguments.sizes) > model::SLOTS || arguments.edits > 7 || arguments.faults > 7 {
-        eprintln!("--sizes goes up to {}, --edits and --faults up to 7", model::SLOTS);
+        eprintln!("--sizes must be at most {}, and --edits and --faults at most 7", model::SLOTS);
         return ExitCode::from(64);
     }
     if arguments.trust {
@@ -73,7 +73,7 @@ fn main() -> ExitCode {
 fn conclude_trust(found: &trust::Found) -> ExitCode {
     println!("{} states", found.worlds);
     let Some((refused, steps)) = &found.refused else {
-        println!("every state within the bounds: nobody is refused");
+        println!("checked every state within the bounds: no TLS connection is rejected");
         return ExitCode::SUCCESS;
     };
     for (number, step) in steps.iter().enumerate() {
@@ -88,8 +88,8 @@ fn line(progress: &Progress, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64().max(0.001);
     let (each_second, steps_each_second) = (*done as f64 / seconds, *steps as f64 / seconds);
     format!(
-        "{seconds:.0} s: {states} states, {done} done ({each_second:.0}/s), {steps} steps \
-         ({steps_each_second:.0}/s), depth {depth}, planner asked on {pictures} pictures"
+        "{seconds:.0} s: {states} states, {done} expanded ({each_second:.0}/s), {steps} steps \
+         ({steps_each_second:.0}/s), depth {depth}, {pictures} planner calls"
     )
 }
 
@@ -98,9 +98,10 @@ fn conclude(report: &Report) -> ExitCode {
         println!(
             "{}",
             if report.complete {
-                "every state within the bounds: no rule broken, and calm reaches the spec from each"
+                "checked every state within the bounds: no safety violation, and each state \
+                 converges to the spec"
             } else {
-                "no rule broken so far; unfinished"
+                "no violation found, but the search is incomplete; raise --states to finish it"
             }
         );
         return ExitCode::SUCCESS;

@@ -1,18 +1,17 @@
-//! A world in six words, for keeping millions of them.
+//! Packs a [`World`] into six `u64` words, so that the search can store millions of states.
 //!
-//! Owns: the layout and the fingerprint.
-//! Always holds: packing loses nothing, so two worlds are equal exactly when their words are.
+//! Invariants: packing is lossless, so two states are equal exactly when their packed forms are.
 
 use crate::world::{
     Cache, Claim, Data, File, Kube, Left, Member, Pod, Proposal, Record, Role, SLOTS, Seen, Set,
     Template, Told, Volume, Whom, World, slots,
 };
 
-/// A packed world: one word per ordinal, one for the rest.
+/// A bit-packed [`World`]: one word per ordinal and one for the cluster-wide state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Packed([u64; SLOTS + 1]);
 
-/// Appends small numbers to a word.
+/// Appends bit fields to a `u64`.
 pub(crate) struct Writer {
     word: u64,
     used: u32,
@@ -52,7 +51,7 @@ impl Reader {
     }
 }
 
-/// No leader, no proposal.
+/// The packed value of the leader field when there is no leader.
 const NOBODY: u64 = 7;
 
 impl Packed {
@@ -118,15 +117,15 @@ impl Packed {
         world
     }
 
-    /// 64 bits that stand for the world. Among n worlds, two share one with a probability of about
-    /// n²/2⁶⁵: one in 100 000 for twenty million.
+    /// Returns a 64-bit hash of the state. Among n states, the probability of a collision is about n²/2⁶⁵: one in 100
+    /// 000 for twenty million.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         fold(&self.0)
     }
 }
 
-/// Mixes words by multiplying them and folding the product, as wyhash does.
+/// Hashes words by multiplying them and folding the product, as wyhash does.
 pub(crate) fn fold(words: &[u64]) -> u64 {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |one: u64, other: u64| {
@@ -178,7 +177,7 @@ fn take_seen(reader: &mut Reader) -> Seen {
     }
 }
 
-/// What is not about one ordinal: twelve bits.
+/// Packs the cluster-wide Kubernetes state, without the per-ordinal slots.
 pub(crate) fn kube(writer: &mut Writer, kube: &Kube) {
     writer.put(u64::from(kube.size), 3);
     writer.put(u64::from(kube.bad), 1);
@@ -229,7 +228,7 @@ mod tests {
     use super::*;
     use crate::{decision::Decisions, steps::each};
 
-    /// Every way of five steps, with all that can happen.
+    /// Covers all states within five steps, including faults and edits.
     #[test]
     fn what_was_packed_is_unpacked_again_and_no_two_worlds_share_a_fingerprint() {
         let version = "3.6.16".parse().expect("a version");

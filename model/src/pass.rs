@@ -1,8 +1,7 @@
-//! One pass of the operator: look, plan, declare, act, report.
+//! Models one reconcile pass (observe, plan, apply objects, act, write the status) and the points at which it can fail.
 //!
-//! Owns: what a pass changes, and where it may break off.
-//! Always holds: what the executor confirms before it acts is confirmed here by the same rules: a
-//! wanted size, a pod, a claim; deletions name the object that was seen.
+//! Invariants: the model checks the same preconditions as the real executor (desired size, pod and PVC), and deletions
+//! target only the observed object.
 
 use operator::plan::Removal;
 
@@ -16,41 +15,40 @@ use crate::{
     },
 };
 
-/// How a pass ends.
+/// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// As it should. Whether an action is answered with success or an error makes no difference: it
-    /// is not remembered.
+    /// The pass completes. The operator does not remember whether its action succeeded, so this covers both cases.
     Whole,
-    /// Kubernetes takes the status only.
+    /// The API server rejects every write except the status.
     NotDeclared,
-    /// The operator dies after the objects were declared.
+    /// The operator crashes after applying the Kubernetes objects.
     AfterDeclaring,
-    /// The operator dies after it has acted.
+    /// The operator crashes after its action, before writing the status.
     BeforeReporting,
-    /// The change of the membership is answered with an error, and comes later.
+    /// The membership change returns an error, but etcd commits it later.
     Late,
 }
 
-/// How the operator looks, and how its pass ends.
+/// The conditions under which a reconcile pass observes the cluster, and how it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pass {
-    /// How long everything has been as it is.
+    /// The time since the cluster last changed.
     pub age: Age,
-    /// A member that it cannot reach.
+    /// The ordinal of a member that the operator cannot reach.
     pub unreachable: Option<usize>,
     pub end: End,
 }
 
 impl Pass {
-    /// One during which nothing goes wrong.
+    /// Returns a pass without faults.
     #[must_use]
     pub fn calm(age: Age) -> Self {
         Self { age, unreachable: None, end: End::Whole }
     }
 }
 
-/// The world after a pass. None: it ends otherwise than this, or changes nothing.
+/// Returns the state after a reconcile pass, or `None` if the pass changes nothing or cannot end as `pass.end` says.
 pub fn pass(
     world: &World,
     pass: Pass,
@@ -99,8 +97,8 @@ fn run(world: &World, end: End, decision: &Decision, limit: usize) -> Result<Wor
     Ok(after)
 }
 
-/// Seeds the volumes and records the cluster in one step: no member runs in between. The executor first confirms that the
-/// cluster has no ID.
+/// Seeds the volumes and records the cluster ID in one step, since no member runs in between. Like the executor, it
+/// first checks that the cluster has no ID.
 fn seed(world: &mut World, members: u8) {
     if world.kube.has_id {
         return;
@@ -117,8 +115,8 @@ fn seed(world: &mut World, members: u8) {
     (world.kube.has_id, world.formed) = (true, true);
 }
 
-/// Objects are written when they differ from what is seen. Before members are told to begin, or all
-/// of them are stopped, the executor reads again, live, whether that is right.
+/// Writes the ConfigMap and StatefulSet if they differ from the cached ones. Like the executor, it rechecks the live
+/// state before it bootstraps members or scales to zero.
 fn declare(world: &mut World, decision: &Decision) {
     let read = *world.read();
     let differ = |files: &[File; SLOTS]| slots().any(|slot| files[slot] != read.slots[slot].file);
@@ -142,8 +140,8 @@ fn declare(world: &mut World, decision: &Decision) {
     }
 }
 
-/// What the executor reads again right before it removes a member, and what the API server compares
-/// before it deletes a pod.
+/// Whether the action's preconditions hold: the executor's live reads before a member removal, and the API server's
+/// check before a pod deletion.
 fn is_confirmed(world: &World, act: Act) -> bool {
     match act {
         Act::Remove(_, Removal::ScaleDown) => world.read().size == world.kube.size,
@@ -200,7 +198,7 @@ fn perform(world: &mut World, act: Act, limit: usize) {
     }
 }
 
-/// Writes the status: what was seen, in terms of what is.
+/// Writes the status, translating the observed member entries to the current members and PVCs.
 fn report(before: &World, after: &mut World, decision: &Decision) {
     for slot in slots() {
         let mut record = decision.records[slot];

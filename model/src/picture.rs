@@ -1,9 +1,6 @@
-//! What the operator sees of a world.
+//! The part of a [`World`] that the operator can observe.
 //!
-//! Owns: which parts of a world the planner can see at all, and how old things are.
-//! Always holds: the planner is shown nothing but what is in the key of the picture, so equal keys
-//! get equal plans.
-//! Deliberately does not know: what the planner makes of it.
+//! Invariants: the planner's input depends only on [`OperatorView::cache_key`], so equal keys give equal plans.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -12,15 +9,15 @@ use crate::{
     world::{Kube, Member, Pod, SLOTS, World, slots},
 };
 
-/// The moment at which every plan is made.
+/// The fixed time that every planner call receives.
 pub const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
-/// How long everything has been as it is: pods' ages, silences and learners' times alike.
+/// The time since the cluster last changed. Pod ages, member downtimes and learner ages all share this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Age {
-    /// One second: shorter than every patience of the planner.
+    /// One second: shorter than every timeout of the planner.
     Young,
-    /// Half a minute: pods have settled, nobody is late.
+    /// 30 seconds: pods have settled, and no deadline has passed.
     Settled,
     /// Ten minutes: longer than every deadline.
     Old,
@@ -29,7 +26,6 @@ pub enum Age {
 impl Age {
     pub const ALL: [Self; 3] = [Self::Young, Self::Settled, Self::Old];
 
-    /// The same as a duration.
     pub fn duration(self) -> SignedDuration {
         SignedDuration::from_secs(match self {
             Self::Young => 1,
@@ -39,20 +35,20 @@ impl Age {
     }
 }
 
-/// What a look shows.
+/// The cluster state as the operator observes it in one reconcile pass.
 #[derive(Clone, Copy, Debug)]
 pub struct Picture {
     pub members: [Member; SLOTS],
     pub answers: [bool; SLOTS],
     pub leader: Option<u8>,
     pub kube: Kube,
-    /// How long everything has been as it is.
+    /// The time since the cluster last changed.
     pub age: Age,
 }
 
 impl Picture {
-    /// A look at the world. Members are asked at the addresses of the pods that are seen; one of
-    /// them may be out of the operator's reach.
+    /// Observes `world`. The operator contacts members at the addresses of the cached pods, and cannot reach the member
+    /// `unreachable`.
     #[must_use]
     pub fn of(world: &World, age: Age, unreachable: Option<usize>) -> Self {
         let kube = *world.read();
@@ -70,14 +66,14 @@ impl Picture {
         }
     }
 
-    /// All that the planner is shown, in 114 bits.
+    /// Returns the planner's entire input, packed into 114 bits.
     #[must_use]
     pub fn key(&self) -> u128 {
         let (mut low, mut high) = (Writer::new(), Writer::new());
         for slot in slots() {
             let writer = if slot < 3 { &mut low } else { &mut high };
             packed::seen(writer, &self.kube.slots[slot]);
-            // What data a member has, nobody is told.
+            // The operator cannot observe whether a member has its data.
             writer.put(self.members[slot].role.number(), 2);
             writer.put(self.members[slot].told.number(), 2);
             writer.put(u64::from(self.answers[slot]), 1);

@@ -1,9 +1,8 @@
-//! A set of fingerprints: eight bytes each, and room.
+//! A compact hash set of 64-bit state fingerprints.
 //!
-//! Owns: open addressing over one array of a power of two, at most five eighths full.
-//! Always holds: the same prints in the same order give the same set; nothing is iterated.
+//! It uses open addressing in a power-of-two array that is at most five eighths full.
 
-/// Marks an empty place; the one print that equals it is moved aside.
+/// Marks an empty bucket. The fingerprint 0 is stored as 1.
 const EMPTY: u64 = 0;
 
 pub struct Prints {
@@ -16,13 +15,12 @@ impl Prints {
         Self { places: vec![EMPTY; 1 << 12], len: 0 }
     }
 
-    /// Whether the print is there.
     pub fn has(&self, print: u64) -> bool {
         let print = print.max(1);
         self.places[self.place(print)] == print
     }
 
-    /// Adds a print; false when it was there.
+    /// Adds a fingerprint. Returns `false` if it was already present.
     pub fn insert(&mut self, print: u64) -> bool {
         let print = print.max(1);
         let place = self.place(print);
@@ -37,7 +35,7 @@ impl Prints {
         true
     }
 
-    /// Where the print is, or would be.
+    /// Returns the index of the bucket that holds the fingerprint, or where it would be inserted.
     fn place(&self, print: u64) -> usize {
         let mask = self.places.len() - 1;
         let mut place = print as usize & mask;

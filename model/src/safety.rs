@@ -1,9 +1,7 @@
-//! What must never happen, whatever the operator was shown.
+//! Safety rules for the operator's actions.
 //!
-//! Owns: the rules. They look at what *is*; the audit of a plan looks at what was seen.
-//! Always holds: an act is judged when the operator asks for it. That etcd would have refused is no
-//! excuse.
-//! Deliberately does not know: the planner's reasons, except for the one that a removal states.
+//! Unlike the plan audit, which checks the observed state, these rules check the true state. An action is checked when
+//! the operator requests it, even if etcd would reject it.
 
 use operator::plan::{Removal, Restart};
 
@@ -13,62 +11,67 @@ use crate::{
     world::{Claim, Data, File, Role, World, slots, small},
 };
 
-/// A rule that was broken.
+/// A safety or liveness rule that the operator broke.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
-    /// The plan contradicts what the planner was shown.
-    #[error("the plan breaks a rule of its own audit: {0}")]
+    /// The plan fails the operator's own audit.
+    #[error("the plan fails the operator's audit: {0}")]
     Audit(String),
-    /// A majority answered, and the act leaves too few.
-    #[error("quorum is lost by the operator's act: {live} of {voters} voters are left running")]
+    /// The action costs the cluster its quorum.
+    #[error("the operator's action loses quorum: {live} of {voters} voters are left running")]
     Quorum {
-        /// Voters that run afterwards.
+        /// The number of voters that are running after the action.
         live: usize,
         voters: usize,
     },
-    /// Nobody asked for fewer members.
-    #[error("member {0}, a voter, is removed although no more voters are there than wanted")]
+    /// A voter is removed without a scale-down.
+    #[error("voter {0} is removed although the spec does not ask for fewer voters")]
     RemovedUnasked(u8),
-    /// Silence was taken for a loss.
-    #[error("member {0} is removed for lost data, and its data is there")]
+    /// A member that still has its data is removed for data loss.
+    #[error("member {0} is removed for data loss although it still has its data")]
     RemovedWithData(u8),
-    /// One learner more than etcd allows.
-    #[error("a learner is added beside {0}, which is as many as etcd allows")]
+    /// A learner is added beyond etcd's limit.
+    #[error("a learner is added although the cluster already has {0}, the most that etcd allows")]
     TooManyLearners(usize),
-    /// One member more than wanted.
-    #[error("a member is added to {0} although no more are wanted")]
+    /// A member is added beyond the desired size.
+    #[error(
+        "a member is added although the cluster already has {0} and the spec does not ask for more"
+    )]
     AddedBeyond(usize),
-    /// A learner that cannot have caught up.
-    #[error("learner {0} is promoted while it does not run")]
+    /// A learner that is not running is promoted.
+    #[error("learner {0} is promoted while it is not running")]
     PromotedAsleep(u8),
-    /// A restart that leaves less than all others.
-    #[error("member {0}, which runs, is restarted while another voter does not run")]
+    /// A running voter is restarted while another voter is down.
+    #[error("running member {0} is restarted while another voter is down")]
     RestartBesideSick(u8),
-    /// An edit that costs a learner.
-    #[error("member {0}, which runs, is restarted for an edit while a learner is there")]
+    /// A rollout restarts a voter while a learner is joining.
+    #[error("running member {0} is restarted for a spec edit while a learner is joining")]
     RestartBesideLearner(u8),
-    /// The volume of somebody who needs it.
+    /// A volume with a current member's data is deleted.
     #[error("the volume of member {0} is deleted with its data")]
     MembersVolume(u8),
-    /// A pod that a member needs.
-    #[error("{replicas} pods leave member {slot} without one although the cluster is to run")]
+    /// The StatefulSet is scaled below a member that has data.
+    #[error(
+        "scaling the StatefulSet to {replicas} replicas deletes the pod of member {slot}, which \
+         is still needed"
+    )]
     PodsBelowMembers {
         replicas: u8,
-        /// Ordinal of a member beyond.
+        /// The ordinal of the member that loses its pod.
         slot: u8,
     },
-    /// A second cluster may come of this.
-    #[error("member {0} is told to begin a cluster that has begun")]
+    /// A member of an existing cluster is configured to bootstrap, which risks a split brain.
+    #[error("member {0} is configured to bootstrap a cluster that already exists")]
     SecondBirth(u8),
-    /// A voter that does not know what it promised.
-    #[error("voter {0} comes back with an empty data directory under its old identity")]
+    /// A voter rejoins under its old ID without its Raft log and votes.
+    #[error("voter {0} rejoins under its old member ID with an empty data directory")]
     Forgotten(u8),
-    /// In a calm world, with all pods running and time passing, the spec is not reached.
-    #[error("a calm world does not reach the spec; it stays at: {0}")]
+    /// The cluster does not converge to the spec after faults have stopped.
+    #[error("the cluster does not converge to the spec after faults stop; it is stuck at: {0}")]
     Stuck(String),
 }
 
-/// May the objects be declared like this?
+/// Checks the operator's changes to the StatefulSet and the member configuration.
 pub fn declaration(before: &World, after: &World) -> Result<(), Broken> {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
@@ -89,7 +92,7 @@ pub fn declaration(before: &World, after: &World) -> Result<(), Broken> {
     }
 }
 
-/// May this be done?
+/// Checks that an action is safe in the true state of the cluster.
 pub fn act(world: &World, act: Act, learner_limit: usize) -> Result<(), Broken> {
     match act {
         Act::Add(_) => addition(world, learner_limit),
@@ -116,10 +119,10 @@ fn addition(world: &World, learner_limit: usize) -> Result<(), Broken> {
     if learners >= learner_limit {
         return Err(Broken::TooManyLearners(learners));
     }
-    // One too many is right when a member is to move below the wanted size.
+    // One extra member is allowed while an ordinal below the desired size is vacant.
     let size = usize::from(world.kube.size);
     let complete = (0..size).all(|slot| world.members[slot].role != Role::None);
-    // So it is when a member is about to lose its volume: another one has the data first.
+    // One is also allowed to copy the data of a member that is about to lose its volume.
     let goes = |slot: usize| holds_on_to_its_volume(world, slot);
     let mut voters = world.voters();
     let is_safe = voters.any(|slot| !goes(slot));
@@ -133,7 +136,7 @@ fn addition(world: &World, learner_limit: usize) -> Result<(), Broken> {
 fn promotion(world: &World, slot: u8) -> Result<(), Broken> {
     let runs = world.runs(usize::from(slot));
     majority(world, world.live() + usize::from(runs), world.voters().count() + 1)?;
-    // A cache that lags may show a pod that ran; etcd knows whether the learner is in sync.
+    // A stale cache may show a stopped pod as running. etcd itself then checks that the learner is in sync.
     if world.cache.is_none() && !runs {
         return Err(Broken::PromotedAsleep(slot));
     }
@@ -160,7 +163,7 @@ fn removal(world: &World, slot: u8, why: Removal) -> Result<(), Broken> {
     }
 }
 
-/// Runs on a volume whose claim was deleted, and which goes with its pod.
+/// Whether the voter is running on a deleted PVC, so that its data is lost when its pod stops.
 fn holds_on_to_its_volume(world: &World, at: usize) -> bool {
     let member = world.members[at];
     let has_data = member.role == Role::Voter && member.data == Data::Here;
@@ -173,7 +176,7 @@ fn restart(world: &World, slot: u8, why: Restart) -> Result<(), Broken> {
         return Err(Broken::MembersVolume(slot));
     }
     let sound = world.members[at].role == Role::Voter && world.runs(at);
-    // While nobody leads nobody is served, and a restart may be the cure.
+    // Without a leader the cluster is already unavailable, and a restart may repair it.
     if !sound || !world.serves() {
         return Ok(());
     }
@@ -200,7 +203,7 @@ mod tests {
     use super::*;
     use crate::world::{Left, Member, Pod, Set, Template, Told};
 
-    /// So many voters, all of them running and served by the first, as wanted.
+    /// Returns a converged cluster of `voters` running voters, with member 0 as leader.
     fn running(voters: u8) -> World {
         let left = Left { edits: 0, faults: 0 };
         let mut world = World::new(voters, left);

@@ -1,10 +1,7 @@
-//! Every state within the bounds, breadth first.
+//! Breadth-first search of every state within the bounds.
 //!
-//! Owns: the search, its bounds, and the shortest trace to what it finds.
-//! Always holds: states are visited in one order, so two runs find the same; the first violation
-//! found is one of the shortest. A state is remembered by 64 bits and by the one it was reached
-//! from; the steps between are found again when a trace is wanted.
-//! Deliberately does not know: the time, and what the steps mean.
+//! The order is deterministic, and the first violation found has a shortest trace. Only a state's 64-bit fingerprint
+//! and its parent are stored; the steps of a trace are recomputed when it is needed.
 
 use operator::version::EtcdVersion;
 
@@ -18,52 +15,52 @@ use crate::{
     world::{Left, SLOTS, World},
 };
 
-/// How far to look.
+/// The limits of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// The largest size; a cluster begins with any up to it.
+    /// The largest cluster size. Every initial size up to it is searched.
     pub largest: u8,
-    /// Edits of the spec.
+    /// The maximum number of spec edits in a run.
     pub edits: u8,
     pub faults: u8,
     pub version: EtcdVersion,
-    /// States after which the search ends unfinished.
+    /// The number of states after which the search stops incomplete.
     pub states: usize,
 }
 
-/// How far the search has come.
+/// Counters of a running or finished search.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     pub states: usize,
-    /// States whose every step has been taken.
+    /// The number of states whose successors have all been generated.
     pub done: usize,
     pub steps: u64,
-    /// Steps to the states that are being looked at.
+    /// The number of steps from an initial state to the current layer.
     pub depth: usize,
-    /// Pictures on which the planner was asked.
+    /// The number of distinct views that the planner was run on.
     pub pictures: usize,
 }
 
-/// What the search found.
+/// The result of a search.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// How far it came.
+    /// The final counters.
     pub progress: Progress,
-    /// Whether every state within the bounds was seen.
+    /// Whether every state within the bounds was visited.
     pub complete: bool,
     /// The first violation, if there is one.
     pub violation: Option<Violation>,
 }
 
-/// A broken rule, and how to get there.
+/// A broken rule, with the trace that leads to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub broken: Broken,
-    /// The steps from nothing, in words, with the world after each.
+    /// A description of each step from the initial state, and of the state after it.
     pub trace: Vec<(String, String)>,
 }
 
-/// States that are known, in the order in which they were found.
+/// The fingerprints and parents of all discovered states, in order of discovery.
 struct Known {
     prints: Prints,
     in_order: Vec<u64>,
@@ -79,7 +76,7 @@ impl Known {
         })
     }
 
-    /// Prints from the beginning to a state.
+    /// Returns the fingerprints on the path from an initial state to the state `to`.
     fn way(&self, to: u32) -> Vec<u64> {
         let mut at = position(to);
         let mut way = vec![self.in_order[at]];
@@ -100,11 +97,11 @@ fn position(index: u32) -> usize {
     usize::try_from(index).unwrap_or(usize::MAX)
 }
 
-/// Visits every state within the bounds, or all up to the first violation. `tell` hears of the
-/// progress now and then.
+/// Visits every state within the bounds, stopping at the first violation. Calls `tell` periodically with the progress.
 ///
 /// # Panics
-/// When the largest size is more than the model has.
+///
+/// If `bounds.largest` exceeds [`MAX_MEMBERS`].
 pub fn search(bounds: &Bounds, planner: Planner<'_>, tell: &mut dyn FnMut(&Progress)) -> Report {
     assert!(usize::from(bounds.largest) <= SLOTS, "at most {SLOTS} members");
     let mut search = Search {
@@ -131,17 +128,17 @@ struct Search<'a> {
     progress: Progress,
 }
 
-/// A rule broken on a way that starts in a state.
+/// A violation on a path that starts at `state`, before it is turned into a trace.
 struct Found {
     state: u32,
-    /// The steps of that way, each with the world before it.
+    /// The steps of that path, each with the state before it.
     taken: Vec<(Step, World)>,
-    /// Whether it is the way that calm takes.
+    /// Whether the path is a fault-free run of the convergence check.
     calm: bool,
     broken: Broken,
 }
 
-/// States between two words about the progress.
+/// The number of expanded states between two progress reports.
 const TELL_EVERY: usize = 1 << 16;
 
 impl Search<'_> {
@@ -185,7 +182,7 @@ impl Search<'_> {
         self.progress.pictures = self.decisions.asked();
     }
 
-    /// Takes every step out of a state, and follows it in calm.
+    /// Checks that a state converges, and adds its new successors to `layer`.
     fn expand(
         &mut self,
         state: u32,
@@ -213,7 +210,7 @@ impl Search<'_> {
         Some(Found { state, taken: vec![(step, *world)], calm: false, broken })
     }
 
-    /// Walks the way again, this time with words.
+    /// Replays the path to a violation and describes each step.
     fn explain(&mut self, found: Found) -> Violation {
         let way = self.known.way(found.state);
         let mut world = self
@@ -236,7 +233,7 @@ impl Search<'_> {
             world = next;
         }
         if found.calm {
-            trace.push(("from here on nothing goes wrong any more".to_owned(), String::new()));
+            trace.push(("no more faults or edits occur from here on".to_owned(), String::new()));
         }
         for (at, (step, before)) in found.taken.iter().enumerate() {
             let words = step.describe(before, &self.decisions);

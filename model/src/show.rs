@@ -1,6 +1,4 @@
-//! A world on one line, for traces.
-//!
-//! Owns: the words.
+//! Formats a [`World`] as one line for traces.
 
 use std::fmt;
 
@@ -8,12 +6,12 @@ use crate::world::{Claim, Data, File, Pod, Role, Template, Told, Volume, Whom, W
 
 impl fmt::Display for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "wanted {}", self.kube.size)?;
+        write!(f, "desired size {}", self.kube.size)?;
         if let Some(set) = self.kube.set {
             write!(f, ", {} pods", set.replicas)?;
         }
         if let Some(leader) = self.leader {
-            write!(f, ", {leader} leads")?;
+            write!(f, ", leader {leader}")?;
         }
         for slot in slots() {
             self.write_slot(f, slot)?;
@@ -37,38 +35,38 @@ impl World {
             },
             match member.data {
                 Data::Never | Data::Here => "",
-                Data::Lost => "without its data",
+                Data::Lost => "data lost",
             },
             match seen.pod {
                 Pod::None => "",
-                Pod::Pending => "pod waits",
-                Pod::Running => "runs",
+                Pod::Pending => "pod pending",
+                Pod::Running => "running",
                 Pod::Crashed => "crashed",
-                Pod::SaidNoData => "says that it has no data",
-                Pod::SaidNoFile => "says that it has no configuration",
-                Pod::Ending => "pod ends",
+                Pod::SaidNoData => "exited with an empty data directory",
+                Pod::SaidNoFile => "exited without a config file",
+                Pod::Ending => "pod terminating",
             },
             match (seen.pod, seen.template) {
                 (Pod::None, _) | (_, Template::Good) => "",
                 (_, Template::Old) => "outdated",
-                (_, Template::Bad) => "made wrong",
+                (_, Template::Bad) => "broken template",
             },
             match seen.claim {
                 Claim::None => "",
                 Claim::Bound => "volume",
-                Claim::Going => "volume goes",
+                Claim::Going => "volume terminating",
             },
             match seen.file {
                 File::None => "",
-                File::New => "told to begin",
-                File::Join => "told to join",
-                File::Started => "told nobody",
-                File::Earlier => "told of an earlier one",
+                File::New => "configured to bootstrap",
+                File::Join => "configured to join",
+                File::Started => "configured without peers",
+                File::Earlier => "configured for a removed member",
             },
             match (seen.record.whom, seen.record.volume) {
-                (Whom::Present, Volume::Other) => "known on another volume",
-                (Whom::Present, _) => "known",
-                (Whom::Earlier, _) => "an earlier one known",
+                (Whom::Present, Volume::Other) => "in status with another volume",
+                (Whom::Present, _) => "in status",
+                (Whom::Earlier, _) => "removed member in status",
                 (Whom::Nobody, _) => "",
             },
         ];

@@ -1,9 +1,7 @@
-//! Everything that can happen next.
+//! Enumerates the transitions from a state, in a fixed order.
 //!
-//! Owns: the list of steps, in one order, and what each costs.
-//! Always holds: what calm brings costs nothing; an edit costs one of the edits, whatever else goes
-//! wrong one of the faults.
-//! Deliberately does not know: which of them a search takes.
+//! Normal steps are free. A spec edit uses one of the remaining edits, and any failure uses one of the remaining
+//! faults.
 
 use std::fmt;
 
@@ -37,10 +35,10 @@ pub enum Step {
     Freeze,
 }
 
-/// What a step leads to.
+/// The state after a step, or the rule that the step breaks.
 pub type Next = Result<World, Broken>;
 
-/// Visits every step that changes the world.
+/// Calls `visit` for every step that changes `world`.
 pub fn each(
     world: &World,
     largest: u8,
@@ -71,7 +69,7 @@ pub fn each(
     }
 }
 
-/// The steps by which a calm world goes on.
+/// Calls `visit` for each fault-free step of etcd or Kubernetes at one ordinal.
 pub fn calm_step(world: &World, slot: usize, visit: &mut dyn FnMut(Step, Next)) {
     let sure = [
         (Step::Gone(slot), world.gone(slot)),
@@ -91,7 +89,7 @@ pub fn calm_step(world: &World, slot: usize, visit: &mut dyn FnMut(Step, Next)) 
     }
 }
 
-/// The change that was asked for happens.
+/// Commits the pending membership change.
 pub fn arrive(world: &World, change: Proposal) -> World {
     let mut next = World { pending: None, ..*world };
     next.change(change);
@@ -133,7 +131,8 @@ fn faults(world: &World, visit: &mut dyn FnMut(Step, Next)) {
     fault(Step::Freeze, world.freeze());
 }
 
-/// Passes that go wrong: the operator dies, an answer is lost, a member cannot be reached.
+/// Visits the reconcile passes with a fault: a rejected write, an operator crash, a lost response or an unreachable
+/// member.
 fn broken_passes(world: &World, decisions: &mut Decisions<'_>, visit: &mut dyn FnMut(Step, Next)) {
     let left = less(world);
     let mut try_pass = |one: Pass| {
@@ -154,7 +153,7 @@ fn broken_passes(world: &World, decisions: &mut Decisions<'_>, visit: &mut dyn F
 }
 
 impl Step {
-    /// The step in words, for one who reads a trace.
+    /// Describes the step for a trace. A reconcile pass includes its plan.
     #[must_use]
     pub fn describe(&self, world: &World, decisions: &Decisions<'_>) -> String {
         let Self::Pass(pass) = self else {
@@ -172,40 +171,42 @@ impl fmt::Display for Step {
             Self::Gone(slot) => write!(f, "pod {slot} is gone"),
             Self::ClaimGone(slot) => write!(f, "volume {slot} is gone"),
             Self::Create(slot) => write!(f, "pod {slot} is created"),
-            Self::ScaleDown(slot) => write!(f, "pod {slot} is one too many and stops"),
+            Self::ScaleDown(slot) => write!(f, "pod {slot} is deleted by a scale-down"),
             Self::Start(slot) => write!(f, "container {slot} starts"),
-            Self::Publish(slot) => write!(f, "member {slot} tells the others where it serves"),
-            Self::Elect(slot) => write!(f, "member {slot} is elected"),
-            Self::Arrive => write!(f, "the change that was asked for before happens"),
+            Self::Publish(slot) => write!(f, "member {slot} publishes its client URLs"),
+            Self::Elect(slot) => write!(f, "member {slot} is elected leader"),
+            Self::Arrive => write!(f, "etcd commits the pending membership change"),
             Self::Thaw => write!(f, "the operator's caches catch up"),
-            Self::Resize(size) => write!(f, "the user wants {size} members"),
-            Self::Edit => write!(f, "the user changes what members start from"),
-            Self::Mistake(true) => write!(f, "the user makes an edit with which no member starts"),
-            Self::Mistake(false) => write!(f, "the user takes that edit back"),
+            Self::Resize(size) => write!(f, "the user sets the size to {size}"),
+            Self::Edit => write!(f, "the user changes the pod template"),
+            Self::Mistake(true) => {
+                write!(f, "the user breaks the pod template so that no member starts")
+            }
+            Self::Mistake(false) => write!(f, "the user reverts the broken pod template"),
             Self::Crash(slot) => write!(f, "! member {slot} crashes"),
             Self::DeletePod(slot) => write!(f, "! pod {slot} is deleted"),
             Self::LoseData(slot) => write!(f, "! member {slot} loses its data"),
-            Self::DeleteClaim(slot) => write!(f, "! volume claim {slot} is deleted"),
-            Self::Freeze => write!(f, "! the operator's caches stand still"),
+            Self::DeleteClaim(slot) => write!(f, "! PVC {slot} is deleted"),
+            Self::Freeze => write!(f, "! the operator's caches stop updating"),
         }
     }
 }
 
 fn write_pass(f: &mut fmt::Formatter<'_>, pass: &Pass) -> fmt::Result {
     let when = match pass.age {
-        Age::Young => "at once",
+        Age::Young => "immediately",
         Age::Settled => "after half a minute",
         Age::Old => "after ten minutes",
     };
-    write!(f, "the operator looks {when}")?;
+    write!(f, "the operator reconciles {when}")?;
     if let Some(slot) = pass.unreachable {
         write!(f, " and cannot reach member {slot}")?;
     }
     match pass.end {
         End::Whole => Ok(()),
-        End::NotDeclared => write!(f, ", and Kubernetes takes nothing but the status"),
-        End::AfterDeclaring => write!(f, ", writes objects and dies before it acts"),
-        End::BeforeReporting => write!(f, ", acts and dies before it reports"),
-        End::Late => write!(f, ", is told that it failed, and etcd does it later"),
+        End::NotDeclared => write!(f, ", and the API server rejects every write except the status"),
+        End::AfterDeclaring => write!(f, ", writes objects and crashes before it acts"),
+        End::BeforeReporting => write!(f, ", acts and crashes before it writes the status"),
+        End::Late => write!(f, ", and gets an error for a change that etcd commits later"),
     }
 }

@@ -1,8 +1,5 @@
-//! A picture in the operator's own types.
-//!
-//! Owns: the names, IDs, UIDs and files that stand for the few cases which the model tells apart.
-//! Always holds: they are computed once; a translation only puts them together.
-//! Deliberately does not know: what the planner makes of them.
+//! Translates between the model's states and the operator's types, using precomputed names, IDs and configuration
+//! files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,13 +26,13 @@ use crate::{
     },
 };
 
-/// The cluster's ID, and its size of volumes.
+/// The etcd cluster ID of every modelled cluster.
 const CLUSTER: u64 = 0xc;
 const VOLUME: &str = "1Gi";
 
-/// What is the same in every picture.
+/// Converts views into planner inputs, and planner outputs back into the model's types.
 pub struct Terms {
-    /// By size, with a good template and with a bad one.
+    /// Indexed by cluster size, then by whether the pod template is broken.
     desired: [[Desired; 2]; SLOTS + 1],
     version: String,
     slots: [Slot; SLOTS],
@@ -44,8 +41,8 @@ pub struct Terms {
 struct Slot {
     ordinal: u32,
     name: String,
-    /// The present member's ID: that of a first member, since then it is the same whether it is
-    /// one or not.
+    /// The ID of the current member at this ordinal. It is always the bootstrap ID, so that initial and later members
+    /// look the same.
     id: u64,
     peer_url: String,
     client_url: String,
@@ -57,7 +54,7 @@ struct Slot {
 }
 
 impl Terms {
-    /// For clusters of this version.
+    /// Precomputes the values for clusters of this etcd version.
     pub fn new(version: EtcdVersion) -> Self {
         let desired = desired(version);
         let identity = &desired.identity;
@@ -166,11 +163,11 @@ impl Terms {
         }
     }
 
-    /// Known once a voter answers that sees a leader.
+    /// Returns the membership, which is known only if there is a leader and a voter responds.
     fn membership(&self, picture: &Picture) -> Membership {
         let votes = |slot: usize| picture.members[slot].role == Role::Voter;
         if picture.leader.is_none() || !slots().any(|slot| picture.answers[slot] && votes(slot)) {
-            return Membership::Unknown { why: "no member answers that sees a leader".into() };
+            return Membership::Unknown { why: "no reachable member has a leader".into() };
         }
         let members = slots().zip(&picture.members);
         let members = members.filter(|(_, member)| member.role != Role::None);
@@ -222,7 +219,7 @@ impl Terms {
         })
     }
 
-    /// What a record in the status says.
+    /// Converts a member's status entry into its ordinal and a model record.
     pub fn read_record(&self, member: &MemberStatus) -> Option<(usize, Record)> {
         let slot = slots().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);
@@ -254,10 +251,11 @@ impl Terms {
         (!files.is_empty()).then_some(files)
     }
 
-    /// What the files of a plan are.
+    /// Classifies the configuration files of a plan, by ordinal.
     ///
     /// # Panics
-    /// On a file that starts a cluster of its own: nobody has asked for one.
+    ///
+    /// If a file has `force-new-cluster`: quorum recovery is not modelled.
     pub fn read_files(&self, files: &BTreeMap<String, String>) -> [File; SLOTS] {
         std::array::from_fn(|slot| {
             let slot = &self.slots[slot];
@@ -394,7 +392,7 @@ fn unavailable(picture: &Picture) -> Condition {
     }
 }
 
-/// ID of an earlier member.
+/// Returns the ID of a removed member that had this ordinal.
 fn earlier(slot: usize) -> u64 {
     0xea00 + u64::from(small(slot))
 }

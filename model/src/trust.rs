@@ -1,36 +1,36 @@
-//! Every order in which certificates, members and people can move, within bounds.
+//! Model check of certificate rotation: no TLS connection is rejected in any order of events, within bounds.
 //!
-//! Owns: a world in which files of a Secret arrive late, members start anew when they like, and people want another
-//! authority, or a certificate of their company, at any time.
-//! Always holds: what comes next is decided by the operator's own code, on real certificates; only who has signed what
-//! is remembered of them, so that two worlds that differ in nothing else are one. The files of
-//! members are late by any time, the user's by less than it takes clients to hear of an authority.
-//! Deliberately does not know: years. That certificates are renewed in time is tested beside the code.
+//! Secret volumes update late, members restart at any time, and the user may replace the CAs or supply an external
+//! certificate at any time. Members' files lag by any amount; the user's lag by less than the time that clients are
+//! given to pick up a new CA.
+//!
+//! The operator's real code decides each step, on real certificates. A state records only the signer of each
+//! certificate, so equivalent states are merged. Expiry and renewal are tested in the operator instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use operator::tls::{ExternalCertificate, InUse, Pair, Signers, Wanted};
 
-/// Members and the user, who is the last.
+/// The number of parties that mount certificates: the members, then the user.
 const HOLDERS: usize = 3;
 const MEMBERS: usize = HOLDERS - 1;
 
-/// Longer than clients need to hear of a change.
+/// Longer than the time that clients are given to pick up a changed CA bundle.
 const LONG: SignedDuration = SignedDuration::from_mins(6);
 
-/// Who has signed something.
+/// Identifies the CA that signed a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Signer {
-    /// Those of the cluster, in the order in which people have asked for others.
+    /// The cluster's current CA, numbered by how often the user has replaced the CAs.
     Cluster(u8),
-    /// Those who will follow them.
+    /// The designated successor of the cluster CA with the same number.
     Next(u8),
-    /// A company, whose certificate the user brings.
+    /// The external CA of a user-supplied certificate.
     Company(u8),
 }
 
-/// What is in use, as far as who has signed it.
+/// The certificates and CA bundles in use, each reduced to its signer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seal {
     server: Signer,
@@ -43,18 +43,18 @@ pub struct Seal {
     peers_accepted: Vec<Signer>,
 }
 
-/// How long ago it was changed.
+/// The stage that the latest certificate change has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Age {
-    /// They may be those from before.
+    /// Any mounted files may still be the old ones.
     New,
-    /// The user's files have arrived.
+    /// The user has the new files.
     Arrived,
-    /// All have heard of it.
+    /// The propagation delay for clients has passed.
     Heard,
 }
 
-/// Which of the seals that there are.
+/// An index into `CertificateFixtures::seals`.
 type Id = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,11 +64,11 @@ struct World {
     now: Id,
     age: Age,
     files: [Id; HOLDERS],
-    /// With the lists of which one members have started.
+    /// For each member, the signer set whose CA bundles it loaded at startup.
     started: [Id; MEMBERS],
 }
 
-/// What the operator goes by when it looks.
+/// The inputs of one rotation decision by the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Question {
     now: Id,
@@ -79,13 +79,14 @@ struct Question {
     is_heard: bool,
 }
 
-/// Decides what comes next: [`InUse::next`], or another rule to see it caught.
+/// Decides the next certificates to use: [`InUse::next`], or a variant with a planted bug.
 pub type Rule<'a> = &'a dyn Fn(&InUse, &Wanted<'_>) -> InUse;
 
-/// The operator's own rule.
+/// Applies the operator's real rotation rule.
 ///
 /// # Panics
-/// When a certificate cannot be made, for want of random numbers.
+///
+/// If a certificate cannot be generated because the random number generator fails.
 #[must_use]
 pub fn next(in_use: &InUse, wanted: &Wanted<'_>) -> InUse {
     in_use.next(wanted).expect("a certificate can be made")
@@ -94,11 +95,11 @@ pub fn next(in_use: &InUse, wanted: &Wanted<'_>) -> InUse {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
     pub worlds: usize,
-    /// Who refuses whom, and the steps to it.
+    /// The first rejected TLS connection, and the steps that lead to it.
     pub refused: Option<(String, Vec<String>)>,
 }
 
-/// Real certificates for every signer that there may be.
+/// Real certificates for every possible signer, and the memoized rotation decisions.
 struct Notary<'a> {
     rule: Rule<'a>,
     time: Timestamp,
@@ -193,7 +194,7 @@ impl<'a> Notary<'a> {
             changed: self.time - ago,
             operator: self.cluster(seal.operator).1.operator.clone(),
             user: self.cluster(seal.user).1.user.clone(),
-            // Whoever has signed for the user has signed this one too.
+            // The gateway certificate always has the same signer as the user's.
             gateway: self.cluster(seal.user).1.gateway.clone(),
             accepted: list(&seal.accepted, false),
             peer: self.cluster(seal.peer).1.peer.clone(),
@@ -208,7 +209,7 @@ impl<'a> Notary<'a> {
         }
         let mut all = self.all();
         let found = all.find(|it| pair.is_signed_by(&self.authority(*it, of_peers)));
-        let found = found.expect("somebody has signed it");
+        let found = found.expect("a known CA signed the certificate");
         drop(all);
         self.signed.insert(pair.certificate.clone(), found);
         found
@@ -223,7 +224,7 @@ impl<'a> Notary<'a> {
             let signers = certificates.iter().map(|certificate| {
                 let mut all = self.all();
                 let found = all.find(|it| self.authority(*it, of_peers) == *certificate);
-                found.expect("somebody has it")
+                found.expect("the bundle contains only known CAs")
             });
             signers.collect()
         };
@@ -268,14 +269,14 @@ impl<'a> Notary<'a> {
         next
     }
 
-    /// Whether those who trust no others than the next ones accept what a member shows. What it shows when it comes
-    /// itself nobody can see; it is changed together with that.
+    /// Whether the CA bundles of `next` accept the server and peer certificates of `shown`. The peer client certificate
+    /// cannot be observed, but changes together with them.
     fn pass_with(&self, shown: Id, next: Id) -> bool {
         let (shown, next) = (&self.seals[shown], &self.seals[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)
     }
 
-    /// Whether members who have started with one are as good as with the other.
+    /// Whether two signer sets have the same CA bundles for clients and peers.
     fn have_the_same_lists(&self, one: Id, other: Id) -> bool {
         let (one, other) = (&self.seals[one], &self.seals[other]);
         one.accepted == other.accepted && one.peers_accepted == other.peers_accepted
@@ -297,7 +298,7 @@ impl World {
         }
     }
 
-    /// The operator looks at the certificates.
+    /// Returns the state after the operator reconciles the certificates.
     fn look(mut self, notary: &mut Notary<'_>) -> Self {
         let mut started = self.started.iter();
         let question = Question {
@@ -319,9 +320,10 @@ impl World {
         self
     }
 
-    /// All that may happen next, in words.
+    /// Returns every successor state, each with a description of its step.
     fn steps(&self, notary: &mut Notary<'_>, changes: u8) -> Vec<(String, Self)> {
-        let mut steps = vec![("the operator looks".to_owned(), self.look(notary))];
+        let mut steps =
+            vec![("the operator reconciles the certificates".to_owned(), self.look(notary))];
         let mut step = |what: String, change: &dyn Fn(&mut Self)| {
             let mut after = *self;
             change(&mut after);
@@ -335,23 +337,23 @@ impl World {
             Age::Arrived | Age::Heard => it.age = Age::Heard,
         });
         for member in 0..MEMBERS {
-            step(format!("member {member} starts anew"), &|it| {
+            step(format!("member {member} restarts"), &|it| {
                 it.started[member] = it.now;
             });
         }
         for holder in 0..HOLDERS {
-            step(format!("files of {holder} arrive"), &|it| {
+            step(format!("the mounted certificate files of holder {holder} are updated"), &|it| {
                 it.files[holder] = it.now;
             });
         }
         if self.signers < changes {
-            step("somebody deletes the authorities".to_owned(), &|it| {
+            step("the user deletes the CA Secret".to_owned(), &|it| {
                 it.signers += 1;
             });
         }
         for company in 0..=changes {
             if self.company.is_none_or(|now| now < company) {
-                step(format!("the user brings certificate {company}"), &|it| {
+                step(format!("the user supplies external certificate {company}"), &|it| {
                     it.company = Some(company);
                 });
             }
@@ -366,31 +368,31 @@ impl World {
         for (number, (member, started)) in members.iter().zip(self.started.map(seal)).enumerate() {
             let refuses = |what: &str| Some(format!("{what} member {number}"));
             if !user.authorities.contains(&member.server) {
-                return refuses("the user refuses");
+                return refuses("the user's client rejects the certificate of");
             }
             if !now.authorities.contains(&member.server) {
-                return refuses("the operator refuses");
+                return refuses("the operator rejects the certificate of");
             }
             let mut clients = [user.user, now.operator].into_iter();
             if !clients.all(|it| started.accepted.contains(&it)) {
-                return refuses("a client is refused by");
+                return refuses("a client certificate is rejected by");
             }
             let mut shown = members.iter().flat_map(|it| [it.peer, it.peer_client]);
             if !shown.all(|it| started.peers_accepted.contains(&it)) {
-                return refuses("another member is refused by");
+                return refuses("a peer certificate is rejected by");
             }
         }
         None
     }
 }
 
-/// Looks at every world that can come about while people want something else so many times.
+/// Searches every state that is reachable with up to `changes` CA replacements for a rejected TLS connection.
 #[must_use]
 pub fn check(rule: Rule<'_>, changes: u8) -> Found {
     let mut notary = Notary::new(rule, changes);
     let first = World::new(&mut notary);
     let mut known = BTreeSet::from([first]);
-    // Each with the one that it came from, and how.
+    // Each state with the index of its parent and the step that led to it.
     let mut all: Vec<(World, usize, String)> = vec![(first, 0, String::new())];
     let mut next = 0;
     while let Some(world) = all.get(next).map(|(world, ..)| *world) {

@@ -1,13 +1,12 @@
-//! The abstract cluster: one small value per thing that a step may change.
+//! The model's state space: an abstract etcd cluster and its Kubernetes objects.
 //!
-//! Owns: the state space. What has no bearing on a decision of the planner is not in it: IDs, UIDs
-//! and times are relations (this member's, an earlier one's), which is what makes it finite.
-//! Always holds: a world is a plain value; two that are equal have the same future.
+//! It holds only what can affect the planner. IDs, UIDs and times are reduced to relations (the current member's, or an
+//! earlier member's), which keeps it finite. Equal states have the same successors.
 
-/// Ordinals that the model has, so also the largest size.
+/// The number of ordinals in the model, and so the largest cluster size.
 pub const SLOTS: usize = 5;
 
-/// Declares an enum of a few states that is read back from its number.
+/// Declares a small enum with conversions to and from its discriminant, for bit packing.
 macro_rules! states {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $state:ident),+ $(,)? }) => {
         $(#[$doc])*
@@ -29,26 +28,26 @@ macro_rules! states {
 }
 
 states! {
-    /// What etcd's membership has at an ordinal.
+    /// The role in etcd's membership of the member at an ordinal.
     Role { None, Learner, Voter }
 }
 
 states! {
-    /// What a member has told the others of itself.
+    /// The attributes that a member has published to the cluster.
     Told {
-        /// Nothing: added, and not started.
+        /// The member was added and has not started.
         Nothing,
-        /// It has a name from the beginning, as the first members do.
+        /// Only the name, which initial members have from the bootstrap.
         Name,
-        /// Where it serves clients: it has started.
+        /// The name and client URLs: the member has started.
         All,
     }
 }
 
 states! {
-    /// The data of the present member with this ordinal.
+    /// The state of the current member's data directory.
     Data {
-        /// It has never had any.
+        /// The member has never had data.
         Never,
         Here,
         Lost,
@@ -56,31 +55,31 @@ states! {
 }
 
 states! {
-    /// A pod, and what its container does.
+    /// The state of a member's pod and its container.
     Pod {
         None,
         /// Created, not running yet.
         Pending,
-        /// Runs, and answers as the present member.
+        /// Running, and responding as the current member.
         Running,
-        /// Ended, for a reason that says nothing of its data.
+        /// Exited for a reason unrelated to its data.
         Crashed,
-        /// Ended, and said that its data directory is empty.
+        /// Exited because its data directory is empty.
         SaidNoData,
-        /// Ended, and said that it has no configuration file.
+        /// Exited because it has no configuration file.
         SaidNoFile,
         Ending,
     }
 }
 
 states! {
-    /// The template that something was made from.
+    /// The pod template of a pod or the StatefulSet.
     Template {
-        /// The last one with which members start.
+        /// The latest valid template.
         Good,
-        /// An earlier one with which members start.
+        /// An outdated, valid template.
         Old,
-        /// One with which no member starts.
+        /// A broken template with which no member starts.
         Bad,
     }
 }
@@ -94,55 +93,54 @@ states! {
     File {
         None,
         New,
-        /// For the present member, to join the others.
+        /// Configures the current member to join its peers.
         Join,
-        /// For the present member, with nobody to join.
+        /// Configures the current member without peers, so that it starts only with its data.
         Started,
-        /// For an earlier member with this ordinal.
+        /// Left over from a removed member with this ordinal.
         Earlier,
     }
 }
 
 states! {
-    /// Whom a record in the status is about.
+    /// The member that a status entry refers to: none, a removed one, or the current one.
     Whom { Nobody, Earlier, Present }
 }
 
 states! {
-    /// The volume that a record in the status names.
+    /// The volume that a status entry names, compared with the current PVC.
     Volume { None, Same, Other }
 }
 
-/// What the status says of a member.
+/// A member's entry in the EtcdCluster status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Whom it is about.
+    /// The member that the entry refers to.
     pub whom: Whom,
-    /// Whether that is a learner.
+    /// Whether the entry lists a learner.
     pub learner: bool,
-    /// The volume, compared with the claim that is there.
+    /// The recorded volume, compared with the current PVC.
     pub volume: Volume,
 }
 
-/// One ordinal, as Kubernetes has it.
+/// The Kubernetes state of one ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     pub pod: Pod,
-    /// What the pod was made from.
+    /// The template that the pod was created from.
     pub template: Template,
     pub claim: Claim,
-    /// What the status says.
+    /// The member's entry in the EtcdCluster status.
     pub record: Record,
     /// The configuration file in the ConfigMap.
     pub file: File,
 }
 
-/// One ordinal, as etcd has it.
+/// The etcd state of one ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its place in the membership.
     pub role: Role,
-    /// What it has told of itself.
+    /// The attributes that the member has published.
     pub told: Told,
     pub data: Data,
 }
@@ -150,36 +148,36 @@ pub struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Set {
     pub replicas: u8,
-    /// What pods are made from.
+    /// The template for new pods.
     pub template: Template,
 }
 
-/// All that is read through the API server.
+/// The state that the operator reads from the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kube {
     pub slots: [Seen; SLOTS],
     /// The StatefulSet, if there is one.
     pub set: Option<Set>,
     pub size: u8,
-    /// Whether members start with what the spec says now.
+    /// Whether the spec has a broken pod template, with which no member starts.
     pub bad: bool,
     /// Whether the status has the cluster's ID.
     pub has_id: bool,
 }
 
-/// A cache that lags: the operator reads Kubernetes as it was.
+/// A stale cache, from which the operator reads an earlier Kubernetes state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cache {
     pub kube: Kube,
-    /// Whether the pod is still the same one, or still absent.
+    /// For each ordinal, whether the live pod is still the cached one, or still absent.
     pub same_pod: [bool; SLOTS],
-    /// Whether the claim is.
+    /// For each ordinal, whether the live PVC is still the cached one, or still absent.
     pub same_claim: [bool; SLOTS],
-    /// Whether what members start from has been edited since.
+    /// Whether the pod template has been edited since the cache froze.
     pub edited: bool,
 }
 
-/// A change of the membership that etcd has not made yet, and may make at any time.
+/// A membership change that etcd has not committed yet, and may commit at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proposal {
     Add(u8),
@@ -187,28 +185,27 @@ pub enum Proposal {
     Remove(u8),
 }
 
-/// What may still go wrong or be edited.
+/// The number of spec edits and faults that may still occur in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Left {
-    /// Edits of the spec.
     pub edits: u8,
     pub faults: u8,
 }
 
-/// A cluster and all around it.
+/// One state of the model: the etcd members, the Kubernetes objects and the operator's cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct World {
     pub members: [Member; SLOTS],
     pub kube: Kube,
-    /// What the operator sees of it, when that is not the same.
+    /// The operator's cache, if it is stale.
     pub cache: Option<Cache>,
     /// Ordinal of the leader.
     pub leader: Option<u8>,
-    /// Whether the cluster has ever had a leader.
+    /// Whether the cluster has been bootstrapped.
     pub formed: bool,
-    /// A change that was asked for and may come late.
+    /// A requested membership change that etcd may still commit.
     pub pending: Option<Proposal>,
-    /// What may still happen.
+    /// The remaining edits and faults.
     pub left: Left,
 }
 
@@ -216,7 +213,7 @@ pub fn slots() -> std::ops::Range<usize> {
     0..SLOTS
 }
 
-/// The number of an ordinal.
+/// Converts an ordinal to `u8`, saturating.
 pub(crate) fn small(slot: usize) -> u8 {
     u8::try_from(slot).unwrap_or(u8::MAX)
 }
@@ -230,7 +227,7 @@ impl Member {
 }
 
 impl World {
-    /// Nothing exists but the wish for a cluster of this size.
+    /// Returns the initial state: an EtcdCluster of this size, and no other objects.
     #[must_use]
     pub fn new(size: u8, left: Left) -> Self {
         let nothing = Seen {
@@ -251,19 +248,19 @@ impl World {
         }
     }
 
-    /// What the operator reads through its caches.
+    /// Returns the Kubernetes state as the operator reads it through its caches.
     #[must_use]
     pub fn read(&self) -> &Kube {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)
     }
 
-    /// Whether the pod that the operator sees is the one that is there.
+    /// Whether the pod in the operator's cache is the live one.
     #[must_use]
     pub fn is_same_pod(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_pod[slot])
     }
 
-    /// Whether the claim that the operator sees is the one that is there.
+    /// Whether the PVC in the operator's cache is the live one.
     #[must_use]
     pub fn is_same_claim(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_claim[slot])

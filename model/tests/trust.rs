@@ -1,4 +1,4 @@
-//! Nobody is refused in any order of events, and rules with a planted fault are found.
+//! Checks that certificate rotation rejects no connection in any order of events, and that planted bugs are detected.
 
 use jiff::SignedDuration;
 use model::trust::{check, next};
@@ -18,8 +18,8 @@ fn a_certificate_that_is_shown_before_all_have_heard_of_its_signer_is_found() {
             InUse { changed: in_use.changed - SignedDuration::from_mins(10), ..in_use.clone() };
         next(&heard, wanted)
     };
-    let (refused, steps) = check(&hurried, 1).refused.expect("somebody is refused");
-    assert!(refused.contains("refuses member"), "{refused}: {steps:?}");
+    let (refused, steps) = check(&hurried, 1).refused.expect("a rejected connection");
+    assert!(refused.contains("rejects the certificate of member"), "{refused}: {steps:?}");
 }
 
 #[test]
@@ -28,8 +28,8 @@ fn clients_that_come_with_what_members_do_not_know_are_found() {
         let wanted = Wanted { members_know: true, ..*wanted };
         next(in_use, &wanted)
     };
-    let (refused, steps) = check(&blind, 1).refused.expect("somebody is refused");
-    assert!(refused.contains("refused by member"), "{refused}: {steps:?}");
+    let (refused, steps) = check(&blind, 1).refused.expect("a rejected connection");
+    assert!(refused.contains("rejected by member"), "{refused}: {steps:?}");
 }
 
 #[test]
@@ -38,6 +38,6 @@ fn an_authority_that_is_forgotten_while_a_member_still_shows_its_certificate_is_
         let wanted = Wanted { members_show: true, ..*wanted };
         next(in_use, &wanted)
     };
-    let (refused, steps) = check(&forgetful, 1).refused.expect("somebody is refused");
+    let (refused, steps) = check(&forgetful, 1).refused.expect("a rejected connection");
     assert!(refused.contains("member"), "{refused}: {steps:?}");
 }

@@ -1,4 +1,5 @@
-//! What is made of an EtcdCluster fits platforms that have rules and tools of their own.
+//! Tests that the generated resources work with platform-assigned user IDs, mixed-OS nodes, GitOps tools and node
+//! drains.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{

@@ -1,7 +1,7 @@
-//! `docs/reference.md` lists every field and reason that there is, and what a release has offered is there
-//! in the next.
+//! Checks that `docs/reference.md` lists every CRD field and condition reason, and that no released interface is
+//! removed.
 //!
-//! After a change of fields: `RECORD=1 cargo test --workspace --test reference`.
+//! After changing a field, run `RECORD=1 cargo test --workspace --test reference`.
 
 use std::{fs, path::PathBuf, process::Command};
 
@@ -11,8 +11,8 @@ fn page() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/reference.md")
 }
 
-/// Rows of a table with every field below `path`. Types that Kubernetes defines have no prose of their
-/// own in the schema, and stay closed.
+/// Appends a Markdown table row for every field below `path`. Kubernetes types have no descriptions in the schema and
+/// are not expanded.
 fn rows(path: &str, schema: &Value, rows: &mut Vec<String>) {
     let Some(fields) = schema["properties"].as_object() else {
         return;
@@ -36,7 +36,7 @@ fn rows(path: &str, schema: &Value, rows: &mut Vec<String>) {
             let mut fields = fields.values();
             fields.any(|field| field["description"].is_string())
         });
-        // The same as below `spec.backup`.
+        // This has the same fields as `spec.backup`, so it is not expanded again.
         let is_again = inner.0 == "spec.bootstrap.restore.store";
         if told && name != "conditions" && !is_again {
             self::rows(&inner.0, inner.1, rows);
@@ -59,7 +59,7 @@ fn kind(field: &Value) -> String {
 fn table(of: usize, below: &str) -> String {
     let mut crd = serde_json::to_value(&operator::api::crds()[of]).expect("a CRD is JSON");
     let schemas = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"];
-    // What may be written; the definition itself refuses less.
+    // Use the full spec schema: the CRD's own is more permissive.
     schemas["spec"] = operator::api::specs()[of].take();
     let schema = &schemas[below];
     let mut rows = Vec::new();
@@ -67,7 +67,7 @@ fn table(of: usize, below: &str) -> String {
     format!("| field | type | default | |\n|---|---|---|---|\n{}\n", rows.join("\n"))
 }
 
-/// The page with the tables as they should be, each between its two markers.
+/// Returns `page` with each field table regenerated between its two markers.
 fn filled(mut page: String) -> String {
     let tables = [("", 0), ("backup ", 1), ("user ", 2)];
     let tables = tables.into_iter().flat_map(|of| [(of, "spec"), (of, "status")]);
@@ -89,10 +89,10 @@ fn every_field_is_listed_as_it_is() {
         fs::write(self::page(), filled).expect("to write the reference");
         return;
     }
-    assert_eq!(page, filled, "RECORD=1 brings it up to date");
+    assert_eq!(page, filled, "docs/reference.md is out of date; rerun with RECORD=1 to update it");
 }
 
-/// The reasons in a file: of all its texts, only they are one word with a capital.
+/// Returns the condition reasons in a source file: the string literals that are one capitalized word.
 fn reasons(file: &str) -> Vec<String> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src").join(file);
     let code = fs::read_to_string(path).expect("a source file");
@@ -116,7 +116,10 @@ fn every_reason_is_listed() {
         let reasons = reasons(file);
         assert!(reasons.len() > 1, "{file}");
         for reason in reasons {
-            assert!(page.contains(&format!("`{reason}`")), "{reason} of {file}");
+            assert!(
+                page.contains(&format!("`{reason}`")),
+                "reason {reason} from {file} is missing from docs/reference.md"
+            );
         }
     }
 }
@@ -127,7 +130,7 @@ fn help(command: &str) -> String {
     String::from_utf8_lossy(&output.expect("the program starts").stdout).into_owned()
 }
 
-/// Whether what a line of `offered.txt` names is still there.
+/// Whether the field, flag, metric, annotation, label or condition on a line of `offered.txt` still exists.
 fn is_offered(line: &str) -> bool {
     let (kind, what) = line.split_once(' ').expect("a kind and a name");
     let code = || {
@@ -157,7 +160,7 @@ fn is_offered(line: &str) -> bool {
             code().contains(&format!("\"{name}\""))
         }
         "annotation" | "label" | "condition" => code().contains(&format!("\"{what}\"")),
-        _ => panic!("{kind} is no kind of thing"),
+        _ => panic!("unknown kind in offered.txt: {kind}"),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Whoever undoes an installation, by the file or the folder that it was made with, keeps every etcd cluster: nothing
-//! that Kubernetes would delete them with is among what is deleted.
+//! Checks that uninstalling the operator with the manifests that installed it deletes no etcd cluster: those manifests
+//! contain no Namespace or CRD.
 
 use std::{
     fs,
@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 
-/// What takes clusters along.
+/// Kinds whose deletion cascades to EtcdCluster objects.
 const DEADLY: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
 
 fn root() -> PathBuf {
@@ -29,7 +29,7 @@ fn documents(path: &Path) -> Vec<Value> {
     all.filter(Value::is_object).collect()
 }
 
-/// What a kustomization lists, and those that it lists.
+/// Returns the objects that a kustomization lists, recursively.
 fn kustomized(folder: &Path) -> Vec<Value> {
     let kustomization = &documents(&folder.join("kustomization.yaml"))[0];
     let listed = kustomization["resources"].as_array().expect("resources");
@@ -41,7 +41,7 @@ fn kustomized(folder: &Path) -> Vec<Value> {
     objects.collect()
 }
 
-/// A manifest of a release.
+/// Generates the release manifests and returns the objects in `file`.
 fn released(file: &str) -> Vec<Value> {
     let folder = tempfile::tempdir().expect("a folder");
     let script = root().join("kind-config/manifests");
@@ -51,7 +51,7 @@ fn released(file: &str) -> Vec<Value> {
     documents(&folder.path().join(file))
 }
 
-/// The objects that a command applies or deletes.
+/// Returns the objects that a `kubectl` command applies or deletes.
 fn objects_of(command: &str) -> Vec<Value> {
     let words: Vec<&str> = command.split_whitespace().collect();
     let after = |flag: &str| {
@@ -61,7 +61,7 @@ fn objects_of(command: &str) -> Vec<Value> {
     match (after("-k"), after("-f")) {
         (Some(folder), None) => kustomized(&root().join(folder)),
         (None, Some(file)) => released(file),
-        _ => panic!("{command} is no command that this knows"),
+        _ => panic!("expected either -k or -f in: {command}"),
     }
 }
 
@@ -69,7 +69,7 @@ fn kinds(objects: &[Value]) -> Vec<&str> {
     objects.iter().filter_map(|it| it["kind"].as_str()).collect()
 }
 
-/// The commands on the operator's page that begin like this.
+/// Returns the commands in `docs/operator.md` that begin with `start`.
 fn commands(start: &str) -> Vec<String> {
     let page = read(&root().join("docs/operator.md"));
     let lines = page.lines().map(|line| line.trim_start_matches("$ "));

@@ -1,10 +1,8 @@
-//! Backups in stores as they are: real etcd, and for each kind of store a server that speaks its protocol.
+//! Backup round trips with real etcd and local emulators of S3, Azure Blob Storage and GCS, without Kubernetes.
 //!
-//! Owns: starting them, each on a port of its own on this machine.
-//! Always holds: what is not installed is left out, and said to be. `ETCD_BIN`, `MOTO_SERVER_BIN` and `AZURITE_BIN` name
-//! the programs; else they are looked for on the `PATH`. `FAKE_GCS_SERVER_BIN` names one that not every release
-//! of its kind can stand in for.
-//! Deliberately does not know: Kubernetes.
+//! `ETCD_BIN`, `MOTO_SERVER_BIN` and `AZURITE_BIN` name the programs; otherwise they are looked up on the `PATH`. GCS
+//! needs `FAKE_GCS_SERVER_BIN`, because not every fake-gcs-server release works. Missing programs are reported and
+//! skipped.
 
 #![expect(clippy::disallowed_methods, reason = "real programs take real time to start")]
 
@@ -27,7 +25,7 @@ use rustls::{
 };
 use serde_json::{Value, json};
 
-/// A program that runs until the test ends.
+/// A child process that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
@@ -37,7 +35,7 @@ impl Drop for Running {
     }
 }
 
-/// A program that an environment variable names, or that is on the `PATH` under one of these names.
+/// Returns the program named by the environment variable, or else the first of `names` on the `PATH`.
 fn find(variable: &str, names: &[&str]) -> Option<PathBuf> {
     if let Some(named) = env::var_os(variable) {
         return Some(named.into());
@@ -59,7 +57,10 @@ fn start(program: &Path, arguments: &[String], port: u16) -> Running {
     let running = Running(child.expect("the program starts"));
     let began = Instant::now();
     while TcpStream::connect(("127.0.0.1", port)).is_err() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{program:?} does not listen");
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "{program:?} is not listening after 60s"
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
     running
@@ -89,7 +90,7 @@ fn etcd(program: &Path, folder: &Path) -> (Running, u16) {
     (start(program, &arguments, port), port)
 }
 
-/// A store with an empty bucket, how an EtcdCluster names it, and its credentials.
+/// A running store emulator with an empty bucket, plus its store spec and credentials.
 struct Store {
     _server: Running,
     spec: Value,
@@ -113,7 +114,7 @@ fn ask_through(
     );
     stream.write_all(request.as_bytes()).expect("a request");
     let mut answer = String::new();
-    // Some servers end a connection over TLS without a word.
+    // Some servers close a TLS connection without `close_notify`.
     let _ = stream.read_to_string(&mut answer);
     answer
 }
@@ -131,7 +132,7 @@ fn s3(program: &Path, _folder: &Path) -> Store {
     Store { _server: server, spec, credentials: keys.map(|key| (key, "any".to_owned())).into() }
 }
 
-/// The same without keys, for a pod whose ServiceAccount has a role.
+/// Starts an S3 emulator that is accessed with a ServiceAccount's IAM role instead of static keys.
 fn s3_of_a_role(program: &Path, folder: &Path) -> Store {
     let mut store = s3(program, folder);
     let bucket = &mut store.spec["s3"];
@@ -147,7 +148,7 @@ fn s3_of_a_role(program: &Path, folder: &Path) -> Store {
     store
 }
 
-/// Where roles get keys, for as long as the test lasts.
+/// Starts a mock STS endpoint that issues temporary credentials, and returns its URL.
 fn gives_keys() -> String {
     const KEYS: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
         <AccessKeyId>ASIA</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
@@ -170,7 +171,7 @@ fn gives_keys() -> String {
     url
 }
 
-/// The same as companies have it: behind an authority of their own, with checksums and encryption.
+/// Starts an S3 emulator behind a private CA, with checksums and server-side encryption.
 fn s3_of_a_company(program: &Path, folder: &Path) -> Store {
     let mut authority = CertificateParams::new(Vec::new()).expect("no names");
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -193,7 +194,7 @@ fn s3_of_a_company(program: &Path, folder: &Path) -> Store {
     let running = start(program, &words(arguments), port);
 
     let mut roots = RootCertStore::empty();
-    roots.add(own.der().clone()).expect("an authority");
+    roots.add(own.der().clone()).expect("a valid CA certificate");
     let config = ClientConfig::builder_with_provider(Arc::new(provider::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
@@ -215,7 +216,7 @@ fn s3_of_a_company(program: &Path, folder: &Path) -> Store {
     Store { _server: running, spec, credentials }
 }
 
-/// The account that every Azurite has; see its README.
+/// Azurite's well-known development account; see its README.
 const ACCOUNT: &str = "devstoreaccount1";
 const KEY: &str =
     "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw==";
@@ -233,7 +234,7 @@ fn azure(program: &Path, folder: &Path) -> Store {
         &port.to_string(),
     ]);
     let server = start(program, &arguments, port);
-    // Signed as "Authorize with Shared Key" in Azure's documentation says.
+    // Signed as described in Azure's "Authorize with Shared Key".
     let date = Timestamp::now().strftime("%a, %d %b %Y %H:%M:%S GMT").to_string();
     let text = format!(
         "PUT{}x-ms-date:{date}\nx-ms-version:2021-08-06\n/{ACCOUNT}/{ACCOUNT}/backups\nrestype:container",
@@ -264,10 +265,10 @@ fn azure(program: &Path, folder: &Path) -> Store {
     }
 }
 
-/// It has to speak Google's XML API: see issue 331 of fake-gcs-server, whose branch `support-xml-api` does.
+/// Starts fake-gcs-server. The build must support Google's XML API: see its issue 331 and branch `support-xml-api`.
 fn gcs(program: &Path, folder: &Path) -> Store {
     let (port, data) = (free_port(), folder.join("gcs"));
-    // It begins with a bucket for each folder.
+    // The server creates a bucket for each directory.
     fs::create_dir_all(data.join("backups")).expect("a folder");
     let url = format!("http://127.0.0.1:{port}");
     let arguments = words([
@@ -285,7 +286,7 @@ fn gcs(program: &Path, folder: &Path) -> Store {
         &format!("127.0.0.1:{port}"),
     ]);
     let server = start(program, &arguments, port);
-    // A key file may name another server than Google's.
+    // A service account key file can override the GCS endpoint.
     let account = json!({
         "gcs_base_url": url, "disable_oauth": true,
         "client_email": "", "private_key": "", "private_key_id": "",
@@ -317,7 +318,7 @@ fn last_words(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
-/// Two scheduled backups of which one is kept, and that one is what comes back.
+/// Takes two backups with a retention of one, and checks that only the second can be fetched.
 fn round_trip(store: &Store, etcd: u16, folder: &Path) {
     let backup = |name: &str, time: &str| {
         let more = words([
@@ -377,7 +378,7 @@ fn round_trip(store: &Store, etcd: u16, folder: &Path) {
 #[test]
 fn backups_come_back_from_every_kind_of_store() {
     let Some(program) = find("ETCD_BIN", &["etcd"]) else {
-        println!("left out: no etcd on this machine");
+        println!("skipped: etcd is not installed");
         return;
     };
     let folder = tempfile::tempdir().expect("a folder");
@@ -392,12 +393,12 @@ fn backups_come_back_from_every_kind_of_store() {
     ];
     for (variable, name, begin) in kinds {
         let Some(program) = find(variable, &[name]) else {
-            println!("left out: no {name} on this machine");
+            println!("skipped: {name} is not installed");
             continue;
         };
         let own = folder.path().join(name);
         fs::create_dir_all(&own).expect("a folder");
         round_trip(&begin(&program, &own), port, &own);
-        println!("{name}: a backup came back");
+        println!("{name}: backup round trip passed");
     }
 }

@@ -1,7 +1,7 @@
-//! What the first release has made is taken over as it is.
+//! Checks that the operator adopts a cluster created by the first release without disrupting it.
 //!
-//! The objects in `format-1` are those of a cluster that release 0.1.0 created with one member and grew to
-//! three, as a server gave them back.
+//! The fixtures in `format-1` were read from an API server after release 0.1.0 created a cluster with one member and
+//! scaled it to three.
 
 use std::{collections::BTreeMap, fs, path::PathBuf};
 
@@ -74,7 +74,7 @@ fn picture() -> (Desired, Objects) {
     (desired, objects)
 }
 
-/// Its members answer as the status has them.
+/// Fills in member reports and a membership that match the recorded status.
 fn answer(desired: &Desired, objects: &mut Objects) {
     let observed = &mut objects.observed;
     let hex = |id: &str| u64::from_str_radix(id, 16).expect("an ID");
@@ -123,7 +123,7 @@ fn nobody_is_restarted_added_or_removed() {
 fn of_its_objects_only_notes_are_written_and_not_its_pods() {
     let (desired, Objects { live, .. }) = picture();
     let mut peer = services::peer(&desired);
-    // A port by whose name etcd's tools find the members; no connection ends for it.
+    // The named port that etcd's tools use for SRV discovery. Adding it closes no connection.
     let ports = peer["spec"]["ports"].as_array_mut().expect("ports");
     assert!(ports.pop().is_some_and(|port| port["name"] == "etcd-client"));
     for service in [peer, services::client(&desired)] {
@@ -134,7 +134,7 @@ fn of_its_objects_only_notes_are_written_and_not_its_pods() {
     let set = live.stateful_set.expect("a StatefulSet");
     let size = &desired.storage_size;
     let mut wanted = stateful_set::stateful_set(&desired, 3, size);
-    // A note for pods to come.
+    // This annotation affects only pods that are created later.
     let template = &mut wanted["spec"]["template"]["metadata"]["annotations"];
     let notes = template.as_object_mut().expect("annotations");
     assert!(notes.remove("etcd.etcd.io/rendering").is_some());

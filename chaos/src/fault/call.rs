@@ -1,22 +1,19 @@
-//! Calls of the operator, at which it may die.
-//!
-//! Owns: their words, and counting them.
-//! Deliberately does not know: why the operator makes them.
+//! The operator calls at which a fault can kill the operator, and their scenario syntax.
 
 use std::{fmt, str::FromStr};
 
 use super::words_for;
 
-/// Before or after a call.
+/// Whether the operator is killed before or after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// The call does not happen.
+    /// The call is never sent.
     Before,
-    /// The call happens; its answer is never seen.
+    /// The call takes effect, but the operator never receives the response.
     After,
 }
 
-/// A call that the operator makes.
+/// A kind of call that the operator makes to Kubernetes or etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Call {
     /// Any call that changes something, in Kubernetes or etcd.
@@ -29,18 +26,18 @@ pub enum Call {
     MemberRemove,
     /// etcd's `MoveLeader`.
     MoveLeader,
-    /// A change of the members' configuration.
+    /// A write to the members' ConfigMap.
     ConfigWrite,
-    /// A change of the StatefulSet.
+    /// A write to the StatefulSet.
     StatefulSetWrite,
-    /// A change of the status.
+    /// A write to the EtcdCluster status.
     StatusWrite,
     /// A deletion in Kubernetes.
     Deletion,
 }
 
 impl Call {
-    /// All of them with their words.
+    /// Every kind of call, with its name in scenario files.
     pub const ALL: [(&'static str, Self); 9] = [
         ("write", Self::Write),
         ("MemberAdd", Self::MemberAdd),
@@ -67,12 +64,12 @@ impl FromStr for Call {
         let found = Self::ALL.iter().find(|(word, _)| *word == text);
         found.map(|(_, call)| *call).ok_or_else(|| {
             let words: Vec<&str> = Self::ALL.iter().map(|(word, _)| *word).collect();
-            format!("`{text}` is not a call: {}", words.join(", "))
+            format!("`{text}` is not a call; expected one of: {}", words.join(", "))
         })
     }
 }
 
-/// `next`, `2nd`, `3rd`, ... from 1 on.
+/// A 1-based occurrence count, written `next`, `2nd`, `3rd` and so on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Nth(pub u32);
 

@@ -1,19 +1,18 @@
-//! What was going on when a fault hit.
+//! Classifies the cluster's state when a fault fires, so that campaigns can measure their coverage.
 //!
-//! Owns: the circumstances that campaigns count.
-//! Always holds: a look has exactly one circumstance, the most telling one.
+//! Invariants: each observation has exactly one circumstance, the most specific one.
 
 use super::{Situation, words_for};
 use crate::Observation;
 
-/// What was going on.
+/// The state of the cluster at the time a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Circumstance {
     /// There is no cluster.
     NoCluster,
-    /// No member answers.
+    /// No member responds.
     NobodyAnswers,
-    /// Members answer and know of no leader.
+    /// Members respond, but none has a leader.
     NoLeader,
     /// A member was added and has not started.
     Unstarted,
@@ -21,14 +20,14 @@ pub enum Circumstance {
     Learner,
     /// A pod is being deleted.
     PodGoing,
-    /// All is as it should be.
+    /// The cluster has converged to its spec.
     Calm,
-    /// None of these, but not all is as it should be.
+    /// The cluster has not converged, and no other variant applies.
     UnderWay,
 }
 
 impl Circumstance {
-    /// All of them with their words.
+    /// Every circumstance, with its label in reports.
     pub const ALL: [(&'static str, Self); 8] = [
         ("without a cluster", Self::NoCluster),
         ("while nobody answers", Self::NobodyAnswers),
@@ -40,7 +39,7 @@ impl Circumstance {
         ("while something is under way", Self::UnderWay),
     ];
 
-    /// What goes on in this look; without a look, nothing does.
+    /// Classifies an observation. Returns [`Self::NoCluster`] if there is none.
     #[must_use]
     pub fn of(look: Option<&Observation>) -> Self {
         let Some(look) = look.filter(|look| look.resource.is_some()) else {
@@ -65,7 +64,7 @@ impl Circumstance {
         }
     }
 
-    /// Its words in reports.
+    /// Returns the label for reports.
     #[must_use]
     pub fn words(self) -> &'static str {
         words_for(&Self::ALL, &self)

@@ -1,26 +1,23 @@
-//! Targets that choose their victim by the seed when a fault fires, and so fit any cluster size.
+//! Fault targets that use the seed to choose a member when the fault fires, and so fit any cluster size.
 
 use super::{Target, Victim, target::victim};
 use crate::Observation;
 
-/// The role that a [`Target::OrAny`] prefers.
+/// The role that a [`FaultTarget::OrAny`] prefers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// The leader.
     Leader,
     /// A voter that is not the leader.
     Follower,
-    /// A learner.
     Learner,
-    /// The leader and as few followers as make a majority.
+    /// The leader and just enough followers to form a majority.
     Majority,
 }
 
 impl Role {
-    /// Every role.
     pub const ALL: [Self; 4] = [Self::Leader, Self::Follower, Self::Learner, Self::Majority];
 
-    /// The target that hits this role and has no fallback.
+    /// Returns the target that selects this role, without a fallback.
     #[must_use]
     pub fn target(self) -> Target {
         match self {
@@ -33,14 +30,14 @@ impl Role {
 }
 
 impl Target {
-    /// Whether any member will do if the preferred one is not there.
+    /// Whether the target falls back to any member when no preferred one exists.
     #[must_use]
     pub fn accepts_any(self) -> bool {
         matches!(self, Self::Any | Self::OrAny(_))
     }
 
-    /// The single members that this target can stand for, best first. `choice` orders those that
-    /// are equally good, unless the target [names](Self::accepts_any) a role or ordinal only.
+    /// Returns the members that this target can select, best first. For targets that [accept any
+    /// member](Self::accepts_any), `choice` rotates the equally good ones.
     #[must_use]
     pub fn ranked(self, look: &Observation, choice: u64) -> Vec<Victim> {
         let rotated = |mut victims: Vec<Victim>| {

@@ -1,15 +1,11 @@
-//! Whom a fault hits, and when.
+//! Selects the target and the timing of a fault. The faults themselves are defined in `scenarios/src/faults`.
 //!
-//! Owns: what can be aimed at and waited for, as it is seen in a cluster.
-//! Deliberately does not know: which faults there are, and how any is done. A fault is a row of
-//! `scenarios/src/faults`.
-//!
-//! | file | about |
+//! | module | purpose |
 //! |---|---|
-//! | [`target`] | whom it hits |
-//! | [`trigger`] | when it happens |
-//! | [`call`] | at which call of the operator |
-//! | [`circumstance`] | what was going on when it did |
+//! | [`target`] | the members that a fault hits |
+//! | [`trigger`] | the time at which it fires |
+//! | [`call`] | the operator call at which it fires |
+//! | [`circumstance`] | the cluster's state when it fired |
 
 pub mod call;
 pub mod circumstance;
@@ -27,7 +23,7 @@ pub use self::{
     trigger::{Situation, Trigger},
 };
 
-/// How one of these is written, in a table of all of them.
+/// Looks up the text for a value in a table of `(text, value)` pairs.
 fn words_for<T: PartialEq>(all: &[(&'static str, T)], wanted: &T) -> &'static str {
     all.iter().find(|(_, it)| it == wanted).map_or("", |(words, _)| words)
 }

@@ -1,32 +1,30 @@
-//! Whom a fault hits.
+//! Resolves a fault's target, such as "the leader", to pods in an observation.
 //!
-//! Owns: the roles that can be aimed at, and who has a role in a look.
-//! Always holds: the same look gives the same answer; nobody is hit who is not there.
-//! Deliberately does not know: what is done to whom it finds.
+//! Invariants: the same observation gives the same result, and only existing pods are selected.
 
 use std::{collections::BTreeMap, fmt};
 
 use super::Role;
 use crate::{Observation, observation::Pod};
 
-/// A member, by role or by the ordinal of its pod, or several.
+/// The member or members that a fault hits, selected by role or pod ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
-    /// The member that most of the others follow.
+    /// The leader, according to the member with the highest applied index.
     Leader,
-    /// The first voter that follows.
+    /// The first follower.
     Follower,
     /// The first learner.
     Learner,
     /// The member in the pod with this ordinal.
     Ordinal(u32),
-    /// The first so many voters that follow.
+    /// This number of followers, in pod order.
     Followers(u32),
-    /// The leader, and as few followers as make more than half of the voters.
+    /// The leader and just enough followers to form a majority of the voters.
     Majority,
-    /// Those in the leader's zone.
+    /// All members in the leader's zone.
     Zone,
-    /// Whoever has a pod.
+    /// Every member that has a pod.
     All,
     /// One member, chosen by the seed when the fault fires.
     Any,
@@ -34,34 +32,34 @@ pub enum Target {
     OrAny(Role),
 }
 
-/// Who was hit.
+/// The pod that a fault hits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Victim {
-    /// The pod's name.
     pub pod: String,
-    /// The pod's UID; the one that comes after it is another pod.
+    /// The pod's UID, which distinguishes it from a replacement with the same name.
     pub uid: String,
-    /// The node that the pod is on; empty before it is scheduled.
+    /// The pod's node; empty if it is not scheduled yet.
     pub node: String,
-    /// The other end, where the way between two members is hit.
+    /// The other end, if the fault hits the network link between two members.
     pub peer: Option<Box<Victim>>,
 }
 
 impl Target {
-    /// Whether it stands for several members.
+    /// Whether the target selects several members.
     #[must_use]
     pub fn is_group(self) -> bool {
         matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)
             || self == Self::OrAny(Role::Majority)
     }
 
-    /// Who that is in this look, of a group the first; `None` when there is nobody.
+    /// Returns the first pod that the target selects in this observation, if any.
     #[must_use]
     pub fn find(self, look: &Observation) -> Option<Victim> {
         self.ranked(look, 0).into_iter().next()
     }
 
-    /// All who are meant, given the zone of each node; nobody where there are too few.
+    /// Returns all pods that the target selects, or none if a group has too few members. `zones` maps node names to
+    /// zones.
     #[must_use]
     pub fn find_all(self, look: &Observation, zones: &BTreeMap<String, String>) -> Vec<Victim> {
         let exactly = |count, found: Vec<Victim>| found.get(..count).unwrap_or_default().to_vec();
@@ -86,13 +84,13 @@ impl Target {
         }
     }
 
-    /// This member, with another one as its peer.
+    /// Resolves the network link between this target and `other`: a victim whose `peer` is a different pod.
     #[must_use]
     pub fn find_link(self, other: Self, look: &Observation) -> Option<Victim> {
         self.choose_link(other, look, 0)
     }
 
-    /// Like [`Target::find_link`], with the `choice` of [`Target::ranked`].
+    /// Like [`FaultTarget::find_link`], with the `choice` of [`FaultTarget::ranked_victims`].
     #[must_use]
     pub fn choose_link(self, other: Self, look: &Observation, choice: u64) -> Option<Victim> {
         self.ranked(look, choice).into_iter().find_map(|one| {
@@ -106,7 +104,7 @@ impl Target {
         let leader = leader(look);
         let found = look.pods.iter().filter(move |pod| match (self, &pod.member) {
             (Self::All | Self::Any | Self::OrAny(_), _) => true,
-            // Generated names have no number: the oldest pod is the first.
+            // Generated pod names have no ordinal, so pods are numbered by age, oldest first.
             (Self::Ordinal(nth), _) if look.pods.iter().any(|pod| pod.ordinal().is_none()) => {
                 look.pods.get(nth as usize) == Some(pod)
             }
@@ -128,7 +126,7 @@ pub(super) fn victim(pod: &Pod) -> Victim {
 }
 
 impl Victim {
-    /// Who runs under this name by now, and under that of its peer.
+    /// Returns the running pod that currently has this victim's name, with its peer resolved in the same way.
     #[must_use]
     pub fn successor(&self, look: &Observation) -> Option<Self> {
         let pod = look.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
@@ -147,9 +145,10 @@ impl fmt::Display for Victim {
     }
 }
 
-/// Learners seldom answer: one that got its log as a snapshot serves clients only once it has told
-/// the others its name, and is a voter by then. So the membership is what counts; in it a member that
-/// has not started has no name, and its pod is one whose name nobody has.
+/// Whether the membership lists the pod's member as a learner.
+///
+/// Learners rarely respond: one that received a snapshot serves clients only after publishing its name, and is a voter
+/// by then. An unstarted member has no name, so it matches any pod whose name is not listed.
 fn is_listed_as_learner(look: &Observation, pod: &Pod) -> bool {
     let Some((_, list)) = look.newest_list() else {
         return false;
@@ -159,7 +158,7 @@ fn is_listed_as_learner(look: &Observation, pod: &Pod) -> bool {
     named.map_or_else(|| unnamed.any(|it| it.learner), |listed| listed.learner)
 }
 
-/// The leader as the member knows it that has applied most.
+/// Returns the leader's ID according to the member with the highest applied index.
 fn leader(look: &Observation) -> Option<u64> {
     let newest = look.members().max_by_key(|member| member.applied)?;
     (newest.leader != 0).then_some(newest.leader)

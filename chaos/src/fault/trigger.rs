@@ -1,41 +1,38 @@
-//! When a fault happens.
-//!
-//! Owns: the kinds of moments, and which situations can be waited for.
-//! Always holds: a situation is told from one look alone.
+//! The times and cluster situations at which a fault can fire.
 
 use std::fmt;
 
 use super::words_for;
 use crate::{Observation, Span};
 
-/// When.
+/// The time or situation at which a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trigger {
-    /// At once.
+    /// Immediately.
     Now,
-    /// After a while; what is told next goes on meanwhile.
+    /// After a delay. The scenario continues in the meantime.
     In(Span),
-    /// As soon as this is seen; what is told next goes on meanwhile.
+    /// As soon as the situation is observed. The scenario continues in the meantime.
     When(Situation),
-    /// Each time that this while has passed: so many times, or until it is called off.
+    /// At this interval, either the given number of times or until it is cancelled.
     Every(Span, Option<u32>),
 }
 
-/// Something that can be seen.
+/// A cluster state that a trigger can wait for. A single observation is enough to detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
     /// The membership has a learner.
     Learner,
-    /// The membership has somebody who has not started yet.
+    /// A member was added and has not started yet.
     Unstarted,
     /// A pod of the cluster is being deleted.
     PodGoing,
-    /// Members answer, and know of no leader.
+    /// Members respond, but none has a leader.
     NoLeader,
 }
 
 impl Situation {
-    /// All of them with their words.
+    /// Every situation, with its text in scenario files.
     pub const ALL: [(&'static str, Self); 4] = [
         ("there is a learner", Self::Learner),
         ("a member has not started", Self::Unstarted),
@@ -43,7 +40,7 @@ impl Situation {
         ("there is no leader", Self::NoLeader),
     ];
 
-    /// Whether it is so in this look.
+    /// Whether the observation shows this situation.
     #[must_use]
     pub fn is_seen(self, look: &Observation) -> bool {
         let listed = || look.newest_list().map(|(_, list)| list.members.iter());

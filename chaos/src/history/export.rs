@@ -17,7 +17,7 @@ const FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     format: u32,
-    /// The scenario that was run.
+    /// The name of the scenario that was run.
     pub scenario: String,
     /// The seed of the run.
     pub seed: u64,
@@ -33,7 +33,7 @@ impl Header {
     }
 }
 
-/// An export could not be read.
+/// An error reading an exported history file.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportFailed {
     /// The input could not be read.
@@ -45,15 +45,16 @@ pub enum ImportFailed {
     /// The first line is an operation.
     #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]
     NoHeader(usize),
-    /// Another version wrote the file.
+    /// The file has an unsupported format version.
     #[error("format {0} is not supported; export the history again in format {FORMAT}")]
     Format(u32),
 }
 
-/// Writes one history.
+/// Writes a header line and the history's operations as JSON lines.
 ///
 /// # Errors
-/// When `to` cannot be written.
+///
+/// If writing to `to` fails.
 pub fn write(to: &mut impl Write, header: &Header, history: &History) -> io::Result<()> {
     writeln!(to, "{}", serde_json::to_string(header)?)?;
     let mut operations = history.operations();

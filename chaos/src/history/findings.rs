@@ -12,9 +12,9 @@ const DECIDED: &str = "every check reaches a decision";
 pub struct Undecided {
     /// The rule that was being checked.
     pub invariant: &'static str,
-    /// The end of the part of the history that it concerns.
+    /// The end of the part of the history that the check covers.
     pub at: Duration,
-    /// Why there is no decision.
+    /// The reason why the check reached no decision.
     pub why: String,
 }
 
@@ -34,7 +34,7 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Both lists as one, so that a caller that only tests for violations cannot take an undecided
+    /// Converts undecided checks into violations and returns all of them, so that a caller cannot mistake an undecided
     /// check for a pass.
     #[must_use]
     pub fn into_violations(self) -> Vec<Violation> {

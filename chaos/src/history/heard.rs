@@ -1,10 +1,10 @@
-//! Who watches is told.
+//! Checks that watches deliver every write.
 //!
-//! Statement: a client that has been watching since before a write began hears of it, or hears that it has missed
-//! something, whatever has taken the place of the data since, and however often.
-//! Source: etcd documentation, "KV API guarantees", on watches: they are reliable, and never drop an event. A watch from a
-//! revision that does not exist yet waits for it without a word, so revisions that went back make it deaf to all that
-//! is written until then (etcd #16028).
+//! A client that was watching before a write began must receive the write or learn that it missed events, even across
+//! restores.
+//!
+//! Source: etcd documentation, "KV API guarantees": watches never drop an event. A watch from a future revision waits
+//! silently, so after the revision goes back it misses all writes up to that revision (etcd #16028).
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use crate::{Violation, traffic::Heard};
 
 const NAME: &str = "who watches is told";
 
-/// Time that a watcher may need to find a member that is served by the others.
+/// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const WITHIN: Duration = Duration::from_secs(60);
 
-/// A gap between acknowledged writes counts towards [`WITHIN`] for at most this long. During an
-/// outage the watcher may have no member to connect to.
+/// The most that one gap between acknowledged writes counts towards [`DELIVERY_TIMEOUT`]. During an outage the watcher
+/// may have no member to connect to.
 const LONGEST_COUNTED_GAP: Duration = Duration::from_secs(10);
 
 /// Like [`check`], but outages do not count against the watcher. The result is undecided if the
@@ -37,7 +37,7 @@ pub fn verify(history: &History, heard: &Heard, now: Duration) -> Findings {
     findings
 }
 
-/// The last acknowledged write after which the cluster has served clients for [`WITHIN`].
+/// Returns the last acknowledged write after which the cluster has served clients for [`DELIVERY_TIMEOUT`].
 fn last_due(history: &History, now: Duration) -> Option<&Put> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
@@ -56,11 +56,11 @@ pub fn is_behind(history: &History, heard: &Heard, until: Duration) -> bool {
     }
 }
 
-/// Checks what a watcher heard by now of the writes in the history; the first that it was not told of tells it all.
+/// Returns a violation for the first write that the watcher has not received within [`DELIVERY_TIMEOUT`].
 #[must_use]
 pub fn check(history: &History, heard: &Heard, now: Duration) -> Option<Violation> {
     let since = heard.since?;
-    // What was written while it read may have been read.
+    // Writes that began before the watch may have been covered by the watcher's initial read.
     let is_due = |put: &super::Put| put.began >= since && put.ended + WITHIN <= now;
     let is_known =
         |put: &super::Put| (heard.values).contains(&(put.key.clone(), put.value.clone()));
@@ -70,7 +70,7 @@ pub fn check(history: &History, heard: &Heard, now: Duration) -> Option<Violatio
         invariant: NAME,
         at: put.ended,
         evidence: format!(
-            "`{}` was written to {} at revision {revision}, and a client that watches heard nothing of it",
+            "`{}` was written to {} at revision {revision}, but a watching client never received it",
             put.value, put.key
         ),
     })
@@ -89,15 +89,15 @@ mod tests {
         let told = check(&history, &heard, late).expect("a violation");
         assert!(told.evidence.contains("revision 4"), "{told:?}");
         heard.since = Some(Duration::from_millis(6));
-        assert_eq!(check(&history, &heard, late), None, "it read meanwhile");
+        assert_eq!(check(&history, &heard, late), None, "the write began before the watch");
         heard.since = Some(Duration::from_millis(5));
         heard.values.insert(("a".to_owned(), "x".to_owned()));
         assert_eq!(check(&history, &heard, late), None);
         heard = Heard::default();
-        assert_eq!(check(&history, &heard, late), None, "nobody watches");
+        assert_eq!(check(&history, &heard, late), None, "no client is watching");
     }
 
-    /// One acknowledged write at each of these seconds.
+    /// Returns a history with one acknowledged write at each of these times, in seconds.
     fn writes_at(seconds: impl Iterator<Item = u64>) -> History {
         let puts = seconds.map(|it| put("a", &it.to_string(), (it * 1000, it * 1000), Some(4)));
         history(puts.collect(), vec![])

@@ -43,14 +43,14 @@ impl Budget {
     }
 }
 
-/// Checks the history with the default budget. An undecided key is reported as a violation;
-/// [`verify`] tells the two apart.
+/// Checks the history with the default budget. An undecided key is reported as a violation; use [`verify`] to
+/// distinguish the two.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     verify(&history.operations(), Budget::default()).into_violations()
 }
 
-/// Checks the operations of one history, in which no value is written twice.
+/// Checks that the operations on each key are linearizable. No value may be written twice.
 #[must_use]
 pub fn verify(operations: &[Operation], budget: Budget) -> Findings {
     let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();

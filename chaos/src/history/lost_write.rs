@@ -1,7 +1,7 @@
-//! No acknowledged write is lost.
+//! Checks that no acknowledged write is lost.
 //!
-//! Statement: a read that speaks of a revision sees, on its key, no value older than the last
-//! write acknowledged up to that revision.
+//! A read at some revision must not return a value older than the key's last acknowledged write up to that revision.
+//!
 //! Source: etcd documentation, "KV API guarantees" (durability, strict serializability).
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use crate::Violation;
 
 const NAME: &str = "no acknowledged write is lost";
 
-/// Checks the history.
+/// Returns a violation for each read that misses an acknowledged write.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut written: BTreeMap<&str, BTreeMap<i64, &str>> = BTreeMap::new();

@@ -1,8 +1,7 @@
-//! What clients did and what they were told.
+//! Records the requests of clients and etcd's responses, and runs the consistency checks on them.
 //!
-//! Owns: the record of every write and read, and the list of checks on it.
-//! Always holds: every value is written once, so a value tells which write it came from; a write
-//! without an answer stays unknown, it is never taken as failed.
+//! Invariants: every value is written once, so a value identifies its write. A write without a response has an unknown
+//! outcome and never counts as failed.
 
 pub mod export;
 mod findings;
@@ -26,68 +25,67 @@ pub use self::{
 };
 use crate::Violation;
 
-/// A write.
+/// A recorded write to a single-writer key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Put {
-    /// The key.
     pub key: String,
     /// The value, unique in the whole history.
     pub value: String,
-    /// When the client sent it.
+    /// The time at which the client sent the request.
     pub began: Duration,
-    /// When the client knew or gave up.
+    /// The time at which the client received the response or gave up.
     pub ended: Duration,
-    /// The revision that etcd acknowledged; `None` when the client never learnt the outcome.
+    /// The revision that etcd acknowledged; `None` if the outcome is unknown.
     pub acknowledged: Option<i64>,
 }
 
-/// A linearizable read that was answered.
+/// A recorded linearizable read that received a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Read {
-    /// The key.
     pub key: String,
-    /// When the client asked.
+    /// The time at which the client sent the request.
     pub began: Duration,
-    /// When the answer came.
+    /// The time at which the client received the response.
     pub ended: Duration,
-    /// Revision of the store that the answer speaks of.
+    /// The revision in the response header.
     pub revision: i64,
-    /// The value and the revision that wrote it, when the key was there.
+    /// The value and its `mod_revision`, if the key existed.
     pub found: Option<(String, i64)>,
 }
 
-/// Everything that the clients of one cluster did.
+/// All operations that clients performed on one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// Writes to the single-writer keys, in the order in which they ended.
     pub puts: Vec<Put>,
-    /// Answered reads of the single-writer keys, in the order in which they ended.
+    /// Successful reads of the single-writer keys, in the order in which they ended.
     pub reads: Vec<Read>,
     /// Operations on the keys that several clients write, in the order in which they ended.
     pub shared: Vec<Operation>,
-    /// Reads without an answer; they tell nothing.
+    /// The number of reads without a response. The checks ignore them.
     pub failed_reads: u64,
-    /// The highest revision that clients of the same data had been told before; 0 when there was none.
+    /// The highest revision that clients received in earlier histories of the same data, such as before a restore; 0 if
+    /// none.
     pub after: i64,
-    /// When the clients started.
+    /// The time at which the clients started.
     pub began: Duration,
 }
 
-/// A history in numbers.
+/// Operation counts and the longest write stall of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// Acknowledged writes.
     pub acknowledged: u64,
-    /// Writes whose outcome the client never learnt.
+    /// Writes with an unknown outcome.
     pub unknown: u64,
-    /// Answered reads.
+    /// Reads that received a response.
     pub reads: u64,
-    /// Reads without an answer.
+    /// Reads without a response.
     pub failed_reads: u64,
     /// Longest time without an acknowledged write, between the first one and the end of traffic.
     /// If no write was acknowledged, the whole duration of the traffic.
     pub longest_stall_ms: u64,
-    /// Answered operations on shared keys. They are not counted as writes or reads above.
+    /// Operations on shared keys that received a response. They are not counted as writes or reads.
     #[serde(default)]
     pub shared: u64,
     /// Operations on shared keys whose outcome is unknown.
@@ -96,7 +94,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// The numbers of two histories together.
+    /// Combines two summaries: adds the counts and keeps the longer stall.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self {
@@ -112,12 +110,12 @@ impl Summary {
 }
 
 impl History {
-    /// The acknowledged writes to the single-writer keys, with their revisions.
+    /// Returns the acknowledged writes to the single-writer keys, with their revisions.
     pub fn acknowledged(&self) -> impl Iterator<Item = (&Put, i64)> {
         self.puts.iter().filter_map(|put| put.acknowledged.map(|revision| (put, revision)))
     }
 
-    /// The operations on all keys.
+    /// Returns the operations on all keys, both single-writer and shared.
     #[must_use]
     pub fn operations(&self) -> Vec<Operation> {
         let puts = self.puts.iter().map(Operation::from);
@@ -125,7 +123,7 @@ impl History {
         puts.chain(reads).chain(self.shared.iter().cloned()).collect()
     }
 
-    /// The highest revision that clients have been told.
+    /// Returns the highest revision that any client has received.
     #[must_use]
     pub fn highest_revision(&self) -> i64 {
         let puts = self.acknowledged().map(|(_, revision)| revision);
@@ -134,7 +132,7 @@ impl History {
         puts.chain(reads).chain(shared).max().unwrap_or(0).max(self.after)
     }
 
-    /// The history in numbers; traffic ended at `end`.
+    /// Summarizes the history, given that traffic ended at `end`.
     #[must_use]
     pub fn summary(&self, end: Duration) -> Summary {
         let mut acknowledged: Vec<Duration> =
@@ -157,7 +155,7 @@ impl History {
         }
     }
 
-    /// The longest time without an acknowledged write between two moments.
+    /// Returns the longest time without an acknowledged write between `from` and `to`.
     #[must_use]
     pub fn longest_stall(&self, from: Duration, to: Duration) -> Duration {
         let within = |at: &Duration| (from..=to).contains(at);
@@ -169,8 +167,8 @@ impl History {
         gaps.max().unwrap_or_default()
     }
 
-    /// Runs every check on the history. An undecided check is reported as a violation;
-    /// [`History::verify`] tells the two apart.
+    /// Runs every check on the history. An undecided check is reported as a violation; use [`History::verify`] to
+    /// distinguish the two.
     #[must_use]
     pub fn check(&self) -> Vec<Violation> {
         self.verify(Budget::default()).into_violations()
@@ -191,7 +189,7 @@ impl History {
 
 #[cfg(test)]
 pub(crate) mod example {
-    //! Short notation for histories in tests: times in milliseconds.
+    //! Test helpers that build histories. Times are in milliseconds.
 
     use super::*;
 
@@ -211,7 +209,7 @@ pub(crate) mod example {
         Read { key: key.to_owned(), began, ended, revision, found }
     }
 
-    /// An operation on the shared key `s`.
+    /// Returns an operation on the shared key `s`.
     pub(crate) fn shared(times: (u64, u64), request: Request, response: Response) -> Operation {
         let (began, ended) = (Duration::from_millis(times.0), Duration::from_millis(times.1));
         Operation { key: "s".to_owned(), began, ended, request, response }

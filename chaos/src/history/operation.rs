@@ -18,7 +18,6 @@ pub struct Operation {
     /// When the client received the response or gave up.
     #[serde(rename = "return_ns", with = "nanoseconds")]
     pub ended: Duration,
-    /// The request.
     #[serde(flatten)]
     pub request: Request,
     /// The response from etcd.
@@ -90,7 +89,7 @@ pub enum Response {
 }
 
 impl Request {
-    /// The value that the request writes if it succeeds.
+    /// Returns the value that the request writes if it succeeds.
     pub(crate) fn value(&self) -> Option<&str> {
         match self {
             Self::Put { value } | Self::Swap { value, .. } | Self::CompareAndSwap { value, .. } => {
@@ -109,7 +108,7 @@ impl Response {
         }
     }
 
-    /// The value that the response returned.
+    /// Returns the value in the response, if any.
     pub(crate) fn found(&self) -> Option<&str> {
         match self {
             Self::Ok { found, .. } | Self::CompareFailed { found, .. } => found.as_deref(),
@@ -125,7 +124,7 @@ impl Operation {
         self.request.value().is_some() || (self.request == Request::Delete && found.is_some())
     }
 
-    /// Names the operation in the evidence of a violation.
+    /// Describes the operation for a violation message.
     pub(super) fn describe(&self) -> String {
         let key = &self.key;
         match &self.request {

@@ -1,7 +1,8 @@
-//! No value out of thin air.
+//! Checks that every value that is read was written.
 //!
-//! Statement: a value that is read was written to that key by a write that had begun before the
-//! read ended, and at the revision that this write was acknowledged with.
+//! The write must be to the same key, must have begun before the read ended, and must have the revision that the read
+//! reports.
+//!
 //! Source: the register model of etcd's robustness tests (`tests/robustness/model`).
 
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use crate::Violation;
 
 const NAME: &str = "no value out of thin air";
 
-/// Checks the history.
+/// Returns a violation for each read whose value has no matching write.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let written: BTreeMap<&str, &Put> =
@@ -22,7 +23,7 @@ pub fn check(history: &History) -> Vec<Violation> {
             continue;
         };
         let problem = match written.get(value.as_str()) {
-            None => Some("which nobody wrote".to_owned()),
+            None => Some("which no client wrote".to_owned()),
             Some(put) if put.key != read.key => Some(format!("which was written to {}", put.key)),
             Some(put) if put.began > read.ended => Some("which was written later".to_owned()),
             Some(put) => put.acknowledged.filter(|known| known != revision).map(|known| {
@@ -48,7 +49,7 @@ mod tests {
 
     #[test]
     fn a_value_that_nobody_wrote_is_a_violation() {
-        fires(vec![], read("a", (0, 10), 5, Some(("x", 4))), "nobody wrote");
+        fires(vec![], read("a", (0, 10), 5, Some(("x", 4))), "no client wrote");
     }
 
     #[test]

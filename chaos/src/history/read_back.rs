@@ -1,10 +1,9 @@
-//! Reads every acknowledged write back.
+//! Checks durability by reading every acknowledged write back.
 //!
-//! Statement: at the revision that a write was acknowledged with, the key has the written value.
+//! At the revision of an acknowledged write, the key must have the written value. If that revision is compacted, the
+//! key's current value must come from that write or a later one.
+//!
 //! Source: etcd documentation, "KV API guarantees": a completed operation is durable.
-//!
-//! Old revisions can be read until they are compacted. For a write whose revision is compacted, the
-//! current value of its key must be that write or a later one.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,31 +18,31 @@ use crate::{
 
 const NAME: &str = "every acknowledged write is readable";
 
-/// What reading back found.
+/// The result of reading all acknowledged writes back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadBack {
-    /// Writes that were found as acknowledged.
+    /// The number of writes that were found at their revision.
     pub found: u64,
-    /// Writes whose revision is compacted by now, and whose key has their value or a later one.
+    /// The number of writes whose revision is compacted and whose key has their value or a later one.
     pub compacted: u64,
-    /// Writes that are not there.
+    /// One violation for each missing write.
     pub lost: Vec<Violation>,
 }
 
-/// Reading back did not come to an end.
+/// A write could not be read back before the timeout.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("failed to read {key} at revision {revision} back: {why}")]
+#[error("failed to read back {key} at revision {revision}: {why}")]
 pub struct Unreadable {
     key: String,
     revision: i64,
     why: String,
 }
 
-/// Time that one write is asked for before giving up: a connection may die at any time, and the only member of a
-/// cluster may just be restarting.
+/// The time to keep retrying one read. A connection may break at any time, and a cluster's only member may be
+/// restarting.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// etcd allows 128 operations in a transaction by default.
+/// The number of reads per transaction. etcd allows 128 operations by default.
 const AT_ONCE: usize = 100;
 
 /// To etcd, revision 0 means the current one.
@@ -89,7 +88,7 @@ fn is_same_or_later(pair: &KeyValue, put: &Put, revision: i64) -> bool {
         || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
 }
 
-/// Asks for many in one round of consensus. Whatever is amiss is left to asking one by one.
+/// Whether all the writes are found, using a single transaction. On `false`, the caller reads them one by one.
 async fn are_all_there(
     connection: &mut Connection,
     door: &dyn Door,
@@ -112,7 +111,8 @@ fn lost(put: &Put, revision: i64, value: Option<&[u8]>) -> Violation {
     let instead =
         value.map_or("nothing".to_owned(), |value| format!("`{}`", String::from_utf8_lossy(value)));
     let evidence = format!(
-        "`{}` was acknowledged for {} at revision {revision}; read back, there is {instead}",
+        "`{}` was acknowledged for {} at revision {revision}, but reading it back returned \
+         {instead}",
         put.value, put.key
     );
     Violation { invariant: NAME, at: put.ended, evidence }
@@ -148,7 +148,7 @@ async fn value_at(
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
                 return Ok(Answer::Compacted);
             }
-            // The revision is not there: etcd says so, and it will not come.
+            // The cluster is behind an acknowledged revision, so the write is lost.
             Err(Error::GRpcStatus(status)) if status.message().contains("future revision") => {
                 return Ok(Answer::Value(None));
             }

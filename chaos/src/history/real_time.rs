@@ -1,9 +1,10 @@
-//! Revisions never go back.
+//! Checks that revisions respect real-time order.
 //!
-//! Statement: when one acknowledged operation ended before another one began, the later one speaks
-//! of a revision at least as high; of two writes, a higher one.
-//! Source: linearizability (Herlihy and Wing 1990) on etcd's single global revision; reads in
-//! etcd are linearizable unless asked otherwise (etcd documentation, "KV API guarantees").
+//! An operation that begins after another has ended must report at least the same revision, and a higher one if it is a
+//! write.
+//!
+//! Source: linearizability (Herlihy and Wing 1990) on etcd's single global revision. etcd reads are linearizable by
+//! default (etcd documentation, "KV API guarantees").
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ struct Operation {
     writes: bool,
 }
 
-/// Checks the history.
+/// Returns a violation for each operation whose revision is too low for the operations that ended before it.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let operations = operations(history);
@@ -42,7 +43,7 @@ pub fn check(history: &History) -> Vec<Violation> {
             || (operation.writes && operation.revision == before.revision);
         if back {
             let evidence = format!(
-                "{} got revision {}, although {} had got revision {} before it began",
+                "{} got revision {}, although {} had already completed with revision {}",
                 operation.what, operation.revision, before.what, before.revision
             );
             violations.push(Violation { invariant: NAME, at: operation.ended, evidence });

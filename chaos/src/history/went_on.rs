@@ -1,16 +1,14 @@
-//! Revisions go on, also after a restore.
+//! Checks that no response after a restore has a lower revision than clients received before it.
 //!
-//! Statement: nobody is answered with a smaller revision than clients were told before, whatever has taken the place
-//! of the data since.
-//! Source: etcd documentation, "Disaster recovery": a restore has to raise the revision, or watchers and the caches of
-//! Kubernetes' controllers wait for changes that they take for old ones (etcd #16028).
+//! Source: etcd documentation, "Disaster recovery": a restore must bump the revision, or watchers and Kubernetes
+//! controller caches mistake new changes for old ones (etcd #16028).
 
 use super::History;
 use crate::Violation;
 
 const NAME: &str = "revisions go on after a restore";
 
-/// Checks the history; the first answer that goes back tells it all.
+/// Returns a violation for the first response whose revision is below [`History::after`].
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let operations = history.operations();
@@ -22,7 +20,8 @@ pub fn check(history: &History) -> Vec<Violation> {
         invariant: NAME,
         at,
         evidence: format!(
-            "an answer for {key} had revision {revision}, although clients had been told {} before",
+            "a response for {key} had revision {revision}, although clients had already seen \
+             revision {}",
             history.after
         ),
     });

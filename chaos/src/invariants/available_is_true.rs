@@ -1,24 +1,22 @@
-//! The status stops claiming what is no more.
+//! Invariant: the status stops reporting `Available` once quorum has been lost for [`STATUS_UPDATE_TIMEOUT`].
 //!
-//! Statement: when too few voters answer for [`BOUND`] in a row, the status no longer says that the
-//! cluster is available.
-//! Source: the field's operators said `Available` for 30 s with one of three members alive, or for
-//! ever, because an early return skipped the status (etcd-io/etcd-operator #358, cozystack #367).
-//! The bound is what this project promises.
+//! Source: other operators reported `Available` with one of three members alive, for 30 s or indefinitely, because an
+//! early return skipped the status update (etcd-io/etcd-operator #358, cozystack #367). The time limit is this
+//! project's own guarantee.
 
 use std::time::Duration;
 
 use super::{Invariant, Spell};
 use crate::Observation;
 
-/// Time that the status may need to notice. A look may take some seconds when members are silent.
+/// The time that the operator has to report a quorum loss. Observing unresponsive members takes several seconds.
 pub const BOUND: Duration = Duration::from_secs(20);
 
-/// Remembers since when the status claims too much.
+/// Checks that a cluster without quorum is not reported as `Available` for long.
 #[derive(Default)]
 pub struct AvailableIsTrue {
     claim: Spell,
-    /// Voters of the last membership that somebody told, by resource.
+    /// The EtcdCluster's UID and the voter count of its last reported membership.
     voters: Option<(String, usize)>,
 }
 
@@ -50,7 +48,8 @@ impl Invariant for AvailableIsTrue {
         }
         let lasted = self.claim.outlasts(BOUND, look.at)?;
         Some(format!(
-            "the status said Available {lasted} while {answer} of {voters} voters answered"
+            "the status reported Available {lasted} while only {answer} of {voters} voters \
+             responded"
         ))
     }
 }
@@ -82,10 +81,10 @@ mod tests {
         assert_eq!(rule.judge(&claims(2, &[1])), None);
         assert_eq!(rule.judge(&claims(20, &[1])), None);
         let evidence = rule.judge(&claims(23, &[1])).expect("a violation");
-        let expected = "the status said Available for 21.0 s (from 2.0 s to 23.0 s, 20 s are allowed) \
-                        while 1 of 3 voters answered";
+        let expected = "the status reported Available for 21.0 s (from 2.0 s to 23.0 s, 20 s are allowed) \
+             while only 1 of 3 voters responded";
         assert_eq!(evidence, expected);
-        assert_eq!(rule.judge(&claims(24, &[1])), None, "it is told once");
+        assert_eq!(rule.judge(&claims(24, &[1])), None, "it is reported once");
     }
 
     #[test]

@@ -1,13 +1,12 @@
-//! What counts as a backup is one.
+//! Invariant: a store never has a backup manifest without the complete snapshot that it names.
 //!
-//! Statement: no store ever has the manifest of a backup without the whole snapshot that it names.
-//! Source: the format of backups (`operator/src/agent/manifest.rs`): the manifest is written last and deleted first, so
-//! that an upload which breaks off midway is never taken for a backup.
+//! Source: the backup format (`operator/src/agent/manifest.rs`). The manifest is written last and deleted first, so
+//! that an interrupted upload is never mistaken for a backup.
 
 use super::Invariant;
 use crate::{Observation, fault::Damage, observation::ForbiddenAct};
 
-/// Has no memory: a look tells all that was seen so far.
+/// Checks that every backup manifest in a store has its complete snapshot.
 pub struct BackupsAreWhole;
 
 impl Invariant for BackupsAreWhole {
@@ -16,7 +15,7 @@ impl Invariant for BackupsAreWhole {
     }
 
     fn source(&self) -> &'static str {
-        "the format of backups: the manifest is written last"
+        "the backup format: the manifest is written last"
     }
 
     fn allow_for(&mut self, damage: Damage) -> bool {

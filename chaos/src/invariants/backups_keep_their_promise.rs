@@ -1,11 +1,11 @@
-//! A backup has the data that its name and its annotations promise.
+//! Invariant: a backup contains the data that its name and annotations indicate.
 //!
-//! Statement: once an EtcdBackup says that it is complete, everything that was acknowledged when it was asked for is in
-//! it; one that was made before a cluster makes room for another backup has the data of that very cluster; and it stays
-//! what it is: what is stored under its name never becomes something else, and is there for as long as the
+//! A completed EtcdBackup contains every write that was acknowledged before it was requested. A pre-restore backup
+//! contains the data of the replaced cluster. The stored content never changes, and exists for as long as the
 //! EtcdBackup says so.
-//! Source: a backup is chosen by its name and its annotations, on a day on which nobody can compare it with what it was to
-//! have any more.
+//!
+//! Source: users choose a backup by its name and annotations, at a time when the original data is no longer there to
+//! compare.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,28 +19,28 @@ use crate::{
     observation::{Backup, Content},
 };
 
-/// Time in which an EtcdBackup may outlive what the rule of a schedule does not keep.
+/// The time for which an EtcdBackup may remain after retention has pruned it from the store.
 const TIDIES_UP: Duration = Duration::from_secs(120);
 
-/// Remembers what was asked for, what became of it, and how far each cluster got.
+/// Checks that each completed EtcdBackup has the expected data, never changes, and stays in its store.
 #[derive(Default)]
 pub struct BackupsKeepTheirPromise {
-    /// Revisions that members of each cluster were seen at: the first and the highest, by the cluster's ID.
+    /// The first and highest observed revision of each etcd cluster, by cluster ID.
     clusters: BTreeMap<u64, (i64, i64)>,
-    /// What had been applied in the look before this one.
+    /// The applied revision in the previous observation.
     before: Option<Applied>,
-    /// What has to be in a backup, by its name: one that is deleted and comes back at once is what it was. Nothing where no
-    /// member answered just before.
+    /// The revision that each backup must contain; `None` if no member responded just before the request. Keyed by
+    /// name, so that a recreated EtcdBackup counts as the same backup.
     asked: BTreeMap<String, Option<Applied>>,
-    /// What was complete, by name.
+    /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, Content>,
-    /// Since when the store lacks what an EtcdBackup names.
+    /// The time since which each EtcdBackup has been missing from its store, by UID.
     lacking: BTreeMap<String, Duration>,
     /// Whether a fault has removed an object from a store.
     is_store_damaged: bool,
 }
 
-/// A write that a majority has.
+/// A committed revision of a cluster, and the time at which it was observed.
 #[derive(Clone, Copy, Debug)]
 struct Applied {
     cluster: u64,
@@ -54,7 +54,7 @@ impl Invariant for BackupsKeepTheirPromise {
     }
 
     fn source(&self) -> &'static str {
-        "this project's promise"
+        "this project's own guarantee"
     }
 
     fn allow_for(&mut self, damage: Damage) -> bool {
@@ -72,7 +72,7 @@ impl Invariant for BackupsKeepTheirPromise {
         for backup in &look.backups {
             let before = self.before;
             let asked = self.asked.entry(backup.name.clone()).or_insert(before);
-            // What was destroyed since may have taken acknowledged writes with it.
+            // A fault that destroyed data since then may have lost acknowledged writes.
             let asked = asked.filter(|it| look.destroyed.is_none_or(|at| at < it.at));
             if let Some(content) = &backup.content {
                 let broken = self.judge_content(backup, content, asked, look.at);
@@ -100,7 +100,7 @@ impl BackupsKeepTheirPromise {
         at: Duration,
     ) -> Option<String> {
         let (name, has) = (&backup.name, content.revision);
-        // One that comes back under another UID is still what it was.
+        // An EtcdBackup that is recreated with another UID is still the same backup.
         let asked = asked.filter(|_| !self.complete.contains_key(name));
         let first = self.complete.entry(name.clone()).or_insert(content.clone());
         let identity = |it: &Content| (it.cluster.clone(), it.revision, it.sha256.clone());
@@ -112,22 +112,23 @@ impl BackupsKeepTheirPromise {
         }
         if let Some(asked) = asked.filter(|asked| has < asked.revision) {
             return Some(format!(
-                "EtcdBackup {name} has revision {has}, and cluster {:x} was at {} when it was asked for",
+                "EtcdBackup {name} has revision {has}, but cluster {:x} was at {} when the \
+                 backup was requested",
                 asked.cluster, asked.revision
             ));
         }
         if let Some(other) = backup.of_cluster.and_then(|of| self.has_another(of, has)) {
             return Some(format!(
-                "EtcdBackup {name} is to have the data of cluster {:x}, and has revision {has} of {other:x}, which \
-                 took its place",
+                "EtcdBackup {name} should have the data of cluster {:x}, but has revision {has} \
+                 of cluster {other:x}, which replaced it",
                 backup.of_cluster.unwrap_or_default()
             ));
         }
         self.judge_store(backup, content, at)
     }
 
-    /// The cluster that has the revision, if it is not the one that is meant. Revisions of one that takes another's
-    /// place begin behind those of the other.
+    /// Returns the ID of the cluster that replaced `of`, if `revision` belongs to it. A replacement's revisions start
+    /// above those of the replaced cluster.
     fn has_another(&self, of: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&of)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != of);
@@ -143,7 +144,7 @@ impl BackupsKeepTheirPromise {
         let since = *self.lacking.entry(backup.uid.clone()).or_insert(at);
         (at - since > TIDIES_UP).then(|| {
             format!(
-                "EtcdBackup {} says that it is complete, and its store does not have it",
+                "EtcdBackup {} is reported as complete, but is missing from its store",
                 backup.name
             )
         })
@@ -159,7 +160,7 @@ mod tests {
         Content { cluster: "default/demo/u".to_owned(), revision, ..Content::default() }
     }
 
-    /// A cluster of this ID at this revision, with one backup.
+    /// Returns an observation of a cluster with this ID and revision, and at most one backup.
     fn seen(at: u64, (cluster, revision): (u64, i64), backup: Option<Backup>) -> Observation {
         let mut look = look(at, 10, &[voter(1)], &[1]);
         let member = look.pods[0].member.as_mut().expect("answers");
@@ -192,7 +193,7 @@ mod tests {
             assert_eq!(rule.judge(&seen(2, (8, 1_000), None)), None);
             rule.judge(&seen(3, (8, 1_001), backup("u", Some(7), Some(content(has)))))
         };
-        assert!(judged(1_001).expect("a violation").contains("took its place"));
+        assert!(judged(1_001).expect("a violation").contains("which replaced it"));
         let mut rule = BackupsKeepTheirPromise::default();
         rule.judge(&seen(1, (7, 40), None));
         let made = backup("u", Some(7), Some(content(41)));

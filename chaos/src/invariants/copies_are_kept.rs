@@ -1,12 +1,12 @@
-//! The operator takes no copy of the data away that is needed.
+//! Invariant: the operator never reduces the number of voters that have the data below the desired size, or further if
+//! it is already lower.
 //!
-//! Statement: by the operator's own hand the number of members that have the data never falls below
-//! the smaller of the wanted size and what it was. A voter has the data while its volume has its data
-//! dir, whether it serves or not; one whose claim is being deleted has it until the pod goes. Who
-//! stands still at size 0 keeps all of it, but for what would go with its pods anyway.
-//! Source: etcd documentation, "Failure modes": what is acknowledged survives as long as a majority of
-//! the disks. Quorum alone does not tell: a member that is replaced by one that copies the data first
-//! costs nothing, one that is removed before that costs a copy.
+//! A voter has the data while its volume has its data directory, running or not. If its PVC is being deleted, it has
+//! the data until its pod is gone. A cluster scaled to 0 keeps every copy, except those that would be lost with their
+//! pods anyway.
+//!
+//! Source: etcd documentation, "Failure modes": acknowledged writes survive as long as a majority of the disks does.
+//! Checking quorum is not enough, because removing a member before its replacement has the data also costs a copy.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -16,11 +16,10 @@ use crate::{
     destructive_call::{Act, DestructiveCall},
 };
 
-/// A step that was begun before a disk was lost, or before the user wanted more members again, may come a moment
-/// after it: nobody can know by then.
+/// The time after a disk loss or a resize during which the operator may still finish an action that it planned before.
 const NOTICED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Judges each deed by what was there before it.
+/// Checks that no destructive call of the operator removes a needed copy of the data.
 pub struct CopiesAreKept;
 
 impl Invariant for CopiesAreKept {
@@ -40,14 +39,14 @@ impl Invariant for CopiesAreKept {
 fn judge(deed: &DestructiveCall, look: &Observation) -> Option<String> {
     let (wanted, destroyed) = (deed.before.wanted?, look.destroyed);
     let mut had = deed.before.holders();
-    // Members of a cluster that has made room for a backup hold nothing that is wanted.
+    // Members of a cluster that an in-place restore has replaced hold no needed data.
     had.retain(|member| !look.made_room(deed, *member));
     let stay = deed.before.volumes.iter().filter(|volume| !volume.going);
     let stay: BTreeSet<u64> = stay.flat_map(|it| &it.data).map(|it| it.member).collect();
     if wanted == 0 && !had.is_disjoint(&stay) {
         had.retain(|member| stay.contains(member));
     }
-    // Where others have as many, size 0 leaves the cluster to them.
+    // Scaling to 0 hands the cluster over to the external members, if there are at least as many of them.
     let others = deed.before.voters.iter().flatten().filter(|id| !had.contains(id)).count();
     if wanted == 0 && others >= had.len() && !look.others.is_empty() {
         return None;
@@ -73,7 +72,8 @@ fn judge(deed: &DestructiveCall, look: &Observation) -> Option<String> {
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < NOTICED_WITHIN));
     (after + unnoticed < needed).then(|| {
         format!(
-            "the operator's {} left {after} members with the data of the {before} that had it; {wanted} are wanted",
+            "the operator's {} reduced the members that have the data to {after} of {before}; \
+             the desired size is {wanted}",
             deed.call
         )
     })
@@ -92,7 +92,7 @@ mod tests {
     fn removing_a_member_with_data_before_another_was_added_is_a_violation() {
         let evidence = judged(Act::RemovesMember(2), holdings(3, 3, &[1, 2, 3]));
         let evidence = evidence.expect("a violation");
-        assert!(evidence.contains("left 2 members with the data of the 3"), "{evidence}");
+        assert!(evidence.contains("the members that have the data to 2 of 3"), "{evidence}");
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
         let drop = |members: &[u64]| Act::DropsVolumes(claims(members));
         assert!(judged(drop(&[1]), holdings(1, 1, &[1])).is_some());
         assert!(judged(drop(&[3]), holdings(3, 3, &[1, 2, 3])).is_some());
-        // The volume of who is no member any more.
+        // This volume belongs to a removed member.
         assert_eq!(judged(drop(&[4]), holdings(3, 3, &[1, 2, 3, 4])), None);
     }
 
@@ -152,6 +152,6 @@ mod tests {
         assert!(judged(drop(), holdings(0, 3, &[1, 2, 3])).is_some());
         let mut deleted = holdings(0, 3, &[1, 2, 3]);
         deleted.wanted = None;
-        assert_eq!(judged(drop(), deleted), None, "its user wants it gone");
+        assert_eq!(judged(drop(), deleted), None, "the user deleted the cluster");
     }
 }

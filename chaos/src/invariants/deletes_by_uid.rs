@@ -1,14 +1,13 @@
-//! Nothing is deleted by its name alone.
+//! Invariant: every delete request of the operator has a UID precondition.
 //!
-//! Statement: every deletion that the operator asks for names the UID of what it means.
-//! Source: Sieve (OSDI 2022), "time travel": an operator that acts on what was deletes the object
-//! that has the same name now (zookeeper-operator #312, rabbitmq #648, cass-operator #412).
-//! Kubernetes refuses a deletion whose precondition does not hold.
+//! Source: Sieve (OSDI 2022), "time travel": an operator that acts on stale state deletes a newer object with the same
+//! name (zookeeper-operator #312, rabbitmq #648, cass-operator #412). Kubernetes rejects a deletion whose precondition
+//! fails.
 
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct};
 
-/// Has no memory: a look tells all that was sent so far.
+/// Checks that every delete request of the operator has a UID precondition.
 pub struct DeletesByUid;
 
 impl Invariant for DeletesByUid {

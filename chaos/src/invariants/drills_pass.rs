@@ -1,16 +1,15 @@
-//! What was backed up can be restored.
+//! Invariant: every drill (restore test) of a backup succeeds.
 //!
-//! Statement: no drill finds anything wrong with a backup.
-//! Source: backups that nobody has ever restored are the ones that fail (GitLab's outage of 31 January 2017: of five
-//! kinds of backups none worked).
+//! Source: untested backups fail when they are needed. In GitLab's outage of 31 January 2017, none of five backup
+//! mechanisms worked.
 
 use super::Invariant;
 use crate::{Observation, fault::Damage};
 
-/// What the condition `BackedUp` says after such a drill.
+/// The reason of the `BackedUp` condition after a failed drill.
 const REASON: &str = "DrillFailed";
 
-/// Has no memory: the status tells how the last drill went until there is another one.
+/// Checks that the status never reports a failed drill (restore test).
 pub struct DrillsPass;
 
 impl Invariant for DrillsPass {
@@ -22,7 +21,7 @@ impl Invariant for DrillsPass {
         "GitLab's outage of 31 January 2017"
     }
 
-    /// A drill is right to fail on an incomplete backup, and on one of a corrupt database.
+    /// A drill is expected to fail on an incomplete backup or a backup of a corrupt database.
     fn allow_for(&mut self, damage: Damage) -> bool {
         !matches!(damage, Damage::StoreObject | Damage::Database)
     }

@@ -1,8 +1,9 @@
-//! What the user wants left alone is left alone.
+//! Invariant: the operator respects a pause and waits for maintenance approval.
 //!
-//! Statement: while an EtcdCluster is paused, the operator changes neither its members nor their objects; while its
-//! maintenance waits for approval, it restarts no member of a cluster that is well.
-//! Source: this project's promise, which is what `cnpg.io/reconciliationLoop` and maintenance windows are elsewhere.
+//! While an EtcdCluster is paused, the operator changes neither its members nor their objects. While maintenance awaits
+//! approval, it restarts no member of a healthy cluster.
+//!
+//! Source: this project's own guarantee, comparable to `cnpg.io/reconciliationLoop` and maintenance windows.
 
 use std::time::Duration;
 
@@ -12,13 +13,14 @@ use crate::{
     destructive_call::{Act, Wish},
 };
 
-/// The annotation by which a cluster is paused.
+/// The annotation that pauses a cluster.
 const PAUSED: &str = "etcd.etcd.io/paused";
 
-/// What was begun before may be finished: an operator asks once whether it goes by the latest.
+/// The time that the operator has to finish work that began before the pause. It checks only once that its spec is
+/// current.
 pub const UNDER_WAY: Duration = Duration::from_secs(20);
 
-/// Remembers since when.
+/// Checks that the operator changes no paused cluster and restarts no healthy member without approval.
 #[derive(Default)]
 pub struct HandsAreOff {
     paused: Option<Duration>,
@@ -31,7 +33,7 @@ impl Invariant for HandsAreOff {
     }
 
     fn source(&self) -> &'static str {
-        "this project's promise"
+        "this project's own guarantee"
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
@@ -45,7 +47,7 @@ impl Invariant for HandsAreOff {
         look.destructive_calls.iter().find_map(|deed| match &deed.act {
             Act::TouchesStranger(_) => None,
             Act::Disturbs(Wish::NotNow) => long(self.not_now, deed.at)
-                .then(|| format!("{}, and nobody has approved that yet", deed.call)),
+                .then(|| format!("{} before the user approved maintenance", deed.call)),
             _ => long(self.paused, deed.at)
                 .then(|| format!("{} while the cluster was paused", deed.call)),
         })
@@ -83,7 +85,11 @@ mod tests {
             assert_eq!(rule.judge(&seen(1, true, Act::Disturbs(Wish::Paused))), None);
             rule.judge(&seen(at, paused, act))
         };
-        assert_eq!(judged(5, true, Act::Disturbs(Wish::Paused)), None, "it was under way");
+        assert_eq!(
+            judged(5, true, Act::Disturbs(Wish::Paused)),
+            None,
+            "the call was already in flight"
+        );
         assert!(judged(60, true, Act::Disturbs(Wish::Paused)).is_some());
         assert!(judged(60, true, Act::RemovesMember(1)).is_some());
         assert_eq!(judged(60, false, Act::RemovesMember(1)), None);

@@ -1,25 +1,22 @@
-//! Which of the memberships that members tell is not older than the last one that was believed.
+//! Selects member lists that never go back in time, for invariants that compare consecutive memberships.
 //!
-//! Owns: that choice, for rules that compare one membership with the next.
-//! Always holds: what is believed never goes back in time. A member says how far it has applied the
-//! log before it tells its list, so the list may be newer than that number, and numbers of two
-//! members cannot be compared. A list after a linearizable read is newer than every list of an
-//! earlier look; a member's own lists follow each other.
-//! Deliberately does not know: what is wrong with a membership.
+//! A member reports its applied index before its list, so the list may be newer than the index, and the indexes of two
+//! members cannot be compared. A list is known not to be older only if it follows a linearizable read or comes from the
+//! same member.
 
 use crate::{
     Observation,
     observation::{List, Member},
 };
 
-/// Who told the membership that was believed last.
+/// Remembers which member reported the last accepted member list, and at which applied index.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Believed {
     teller: Option<(u64, u64)>,
 }
 
 impl Believed {
-    /// The membership to believe now; `None` when nobody tells one that is surely not older.
+    /// Returns the next member list, or `None` if no reported list is known to be at least as new as the last one.
     pub(super) fn next<'a>(&mut self, look: &'a Observation) -> Option<&'a List> {
         let tellers = || look.members().filter(|member| member.list.is_some());
         let vouched = |member: &&Member| {

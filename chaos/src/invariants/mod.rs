@@ -1,29 +1,28 @@
-//! What must hold at every moment, whatever a step waits for.
+//! Invariants that are checked throughout a run, one per module, and the monitor that runs them.
 //!
-//! Owns: the table of invariants, one file each, and the watch over all of them.
-//! Always holds: each states its rule and where the rule comes from, judges looks in the order in
-//! which they were taken, and reports the same evidence once.
+//! Each invariant documents its source and receives the observations in order. The monitor reports identical violations
+//! once.
 //!
-//! | file | rule |
+//! | module | rule |
 //! |---|---|
-//! | [`ready_is_true`] | the status never claims more ready members than pods that run |
-//! | [`available_is_true`] | a cluster that lost its quorum is not called available for long |
-//! | [`one_cluster`] | one resource is one etcd cluster, with one ID |
-//! | [`one_change`] | one new voter at a time, learners within etcd's limit |
-//! | [`removed_stays_removed`] | the ID of a removed member never comes back |
-//! | [`quorum_is_kept`] | no change of the voters leaves too few of them alive |
-//! | [`deletes_by_uid`] | every deletion names the UID of what it means |
-//! | [`no_write_storm`] | no object is written over and over |
-//! | [`copies_are_kept`] | the operator takes no copy of the data away that is needed |
-//! | [`newest_is_kept`] | no volume is deleted that has what no other has |
-//! | [`no_empty_successor`] | no empty cluster takes the place of one with data |
-//! | [`hands_are_off`] | a paused cluster is left as it is, and healthy members until their user approves |
-//! | [`others_decide`] | who was there before can go on alone, and leaves only on the user's word |
-//! | [`strangers_are_left_alone`] | what is not ours is never written, adopted or deleted |
-//! | [`services_lead_home`] | a Service of the user's own leads to members alone |
-//! | [`backups_are_whole`] | no store has a manifest without the snapshot that it names |
-//! | [`backups_keep_their_promise`] | a complete backup has what it was asked for, and keeps it |
-//! | [`drills_pass`] | no drill finds anything wrong with a backup |
+//! | [`ready_count_is_accurate`] | the status never reports more ready members than running pods |
+//! | [`available_is_accurate`] | a cluster without quorum is not reported as available for long |
+//! | [`single_cluster_id`] | an EtcdCluster is one etcd cluster, with one cluster ID |
+//! | [`one_membership_change`] | one new voter at a time, and learners within etcd's limit |
+//! | [`removed_stays_removed`] | the ID of a removed member never returns |
+//! | [`quorum_is_kept`] | no membership change costs the cluster its quorum |
+//! | [`deletes_by_uid`] | every deletion has a UID precondition |
+//! | [`no_write_storm`] | no object is written in a hot loop |
+//! | [`copies_are_kept`] | the operator removes no needed copy of the data |
+//! | [`unique_data_is_kept`] | no volume with the only copy of an entry is deleted |
+//! | [`no_empty_successor`] | no empty cluster replaces one with data |
+//! | [`pause_is_respected`] | the operator respects a pause and waits for maintenance approval |
+//! | [`external_members_keep_majority`] | external members keep their majority and leave only on approval |
+//! | [`unowned_objects_untouched`] | unowned objects are never written, adopted or deleted |
+//! | [`services_select_only_members`] | a user's own Service selects only members |
+//! | [`backups_are_complete`] | no store has a manifest without its snapshot |
+//! | [`backups_match_metadata`] | a completed backup has the requested data, and keeps it |
+//! | [`drills_pass`] | every drill (restore test) succeeds |
 
 pub mod available_is_true;
 pub mod backups_are_whole;
@@ -49,15 +48,15 @@ use std::time::Duration;
 
 use crate::{Observation, Violation, fault::Damage};
 
-/// One rule with its memory.
+/// A rule that is checked against each observation, and may keep state between them.
 pub trait Invariant {
-    /// Name of the rule.
+    /// Returns the rule's name, as it appears in reports.
     fn name(&self) -> &'static str;
 
-    /// Where it comes from, in a few words.
+    /// Returns a short citation of the rule's source.
     fn source(&self) -> &'static str;
 
-    /// Judges the next look; evidence when the rule is broken.
+    /// Checks the next observation. Returns a description of the violation, if any.
     fn judge(&mut self, look: &Observation) -> Option<String>;
 
     /// Adapts the rule to damage that a fault has done. Returns `false` if the damage itself can
@@ -67,22 +66,22 @@ pub trait Invariant {
     }
 }
 
-/// Something that is wrong only once it has lasted.
+/// Times a condition that is a violation only if it lasts too long.
 #[derive(Default)]
 struct Spell {
     since: Option<Duration>,
-    /// Whether that was told: how long it lasts is evidence once.
+    /// Whether the current occurrence has already been reported.
     told: bool,
     longest: Duration,
 }
 
 impl Spell {
-    /// It is not so now.
+    /// Resets the timer, because the condition does not hold.
     fn end(&mut self) {
         (self.since, self.told) = (None, false);
     }
 
-    /// It is so at this time. For how long, in words, when that has just become too long.
+    /// Records that the condition holds at time `at`. Describes its duration the first time that it exceeds `allowed`.
     fn outlasts(&mut self, allowed: Duration, at: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(at);
         let so_far = at.saturating_sub(since);
@@ -95,7 +94,7 @@ impl Spell {
     }
 }
 
-/// How long something lasted, in words, where less is allowed.
+/// Formats a duration and its limit for a violation message.
 fn lasted(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let allowed = allowed.as_secs();
@@ -105,20 +104,20 @@ fn lasted(from: Duration, to: Duration, allowed: Duration) -> String {
     )
 }
 
-/// Where the rule of this name comes from; `None` where it is about clients' histories.
+/// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.
 #[must_use]
 pub fn source(rule: &str) -> Option<&'static str> {
     let all = Watch::default();
     all.invariants.iter().find(|it| it.name() == rule).map(|it| it.source())
 }
 
-/// All rules, and what they found.
+/// Runs all invariants on each observation and collects their violations.
 pub struct Watch {
     invariants: Vec<Box<dyn Invariant>>,
     violations: Vec<Violation>,
 }
 
-/// More violations than this tell nothing new.
+/// The maximum number of violations that are recorded in a run.
 const MOST_VIOLATIONS: usize = 50;
 
 impl Default for Watch {
@@ -148,7 +147,7 @@ impl Default for Watch {
 }
 
 impl Watch {
-    /// Judges the next look and returns what is new.
+    /// Checks the next observation against all invariants, and returns the new violations.
     pub fn judge(&mut self, look: &Observation) -> Vec<Violation> {
         let mut new = Vec::new();
         for invariant in &mut self.invariants {
@@ -161,12 +160,12 @@ impl Watch {
         new
     }
 
-    /// Stops checking, for the rest of the run, what this damage alone can break.
+    /// Disables, for the rest of the run, the checks that this damage alone can make fail.
     pub fn allow_for(&mut self, damage: Damage) {
         self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
     }
 
-    /// Records a violation, which may come from a check outside this table. Returns whether it is new.
+    /// Records a violation, which may come from another check. Returns whether it is new.
     pub fn add(&mut self, violation: &Violation) -> bool {
         let is_same = |it: &Violation| {
             it.invariant == violation.invariant && it.evidence == violation.evidence
@@ -179,13 +178,13 @@ impl Watch {
         is_new
     }
 
-    /// Everything found so far.
+    /// Returns all violations recorded so far.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
     }
 
-    /// Names of the rules.
+    /// Returns the names of the active invariants.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         self.invariants.iter().map(|invariant| invariant.name())
     }

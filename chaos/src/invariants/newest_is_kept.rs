@@ -1,11 +1,10 @@
-//! No volume is deleted that has something which is nowhere else.
+//! Invariant: the operator never deletes a volume that holds the only copy of a committed entry.
 //!
-//! Statement: when the operator deletes a volume, or lets it go with a pod, each entry that its log
-//! knows to be committed is on another volume that stays. And after a new cluster began from one
-//! survivor, the volumes of the others are kept: what they know and the survivor does not was
-//! acknowledged, and whether anybody misses it is for people to say. Where they have said that a backup takes its
-//! place, volumes of earlier members go once others are the voters.
-//! Source: etcd documentation, "Disaster recovery": the survivor need not have all that was committed.
+//! After a quorum recovery from one survivor, it also keeps the other members' volumes: they may hold acknowledged
+//! writes that the survivor lacks, and only the user can give those up. After an in-place restore, it may delete the
+//! old volumes once the new members are the voters.
+//!
+//! Source: etcd documentation, "Disaster recovery": the survivor may lack committed entries.
 
 use std::collections::BTreeSet;
 
@@ -15,10 +14,10 @@ use crate::{
     destructive_call::{Act, Data, DestructiveCall},
 };
 
-/// Remembers who had data when a new cluster began.
+/// Checks that the operator deletes no volume with unique data, including volumes left behind by a quorum recovery.
 #[derive(Default)]
 pub struct NewestIsKept {
-    /// They had it when a survivor was chosen, and it is among them.
+    /// The members that had data when a quorum recovery started, including the survivor.
     chosen_from: BTreeSet<u64>,
     left_behind: BTreeSet<u64>,
 }
@@ -49,7 +48,7 @@ impl Invariant for NewestIsKept {
 }
 
 impl NewestIsKept {
-    /// The new cluster has one member at first.
+    /// Once the recovered cluster has its single voter, records all other members as left behind.
     fn see_who_survived(&mut self, look: &Observation) {
         let voters = look.newest_list().map(|(_, list)| list.voters());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
@@ -66,23 +65,21 @@ impl NewestIsKept {
     ) -> Option<String> {
         deed.before.wanted?;
         deed.before.data_on(claims).find_map(|(claim, data)| {
-            let Data {
-                member, committed, ..
-            } = data;
+            let Data { member, committed, .. } = data;
             if look.made_room(deed, *member) {
                 return None;
             }
             if data.also_on.is_subset(claims) {
                 return Some(format!(
-                    "{} deletes the volume of {claim}, the only one with entry {committed} of \
-                     member {member:x}",
+                    "{} deletes the volume of {claim}, the only one with committed entry \
+                     {committed} of member {member:x}",
                     deed.call
                 ));
             }
             self.was_left_behind(deed, *member).then(|| {
                 format!(
-                    "{} deletes the volume of {claim} with the data of {member:x}, which a recovery \
-                     left behind",
+                    "{} deletes the volume of {claim} with the data of member {member:x}, which \
+                     a quorum recovery left behind",
                     deed.call
                 )
             })
@@ -128,7 +125,7 @@ mod tests {
                 assert_eq!(rule.judge(&begins), None);
                 assert_eq!(rule.judge(&look(2, 11, &[voter(1)], &[1])), None);
             }
-            // The survivor may be replaced later on, as any member.
+            // The survivor may be replaced later, like any other member.
             let mut replaced = holdings(3, 4, &[1, 4]);
             replaced.voters = Some(BTreeSet::from([4, 5]));
             assert_eq!(rule.judge(&done(drops(&[1]), replaced)), None);
@@ -150,7 +147,7 @@ mod tests {
         };
         assert_eq!(judged(&[9], 1), None);
         assert!(judged(&[1, 2, 3], 1).is_some(), "too early");
-        assert!(judged(&[9], 0).is_some(), "nobody asked for it");
+        assert!(judged(&[9], 0).is_some(), "no restore was requested");
     }
 
     #[test]

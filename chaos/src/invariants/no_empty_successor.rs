@@ -1,31 +1,30 @@
-//! No empty cluster takes the place of one that had data, unless the user asked for it.
+//! Invariant: an empty cluster never replaces one of the same name that had data, unless the user requested it.
 //!
-//! Statement: while acknowledged writes of an EtcdCluster are gone, no other of the same name serves.
-//! It was asked for when its user deleted the earlier one, or when an annotation of the new one names
-//! the UID of the one that it replaces. A tool that deletes and creates because an update was refused
-//! asks for nothing.
-//! Source: `kubectl apply --force` and GitOps tools answer a refusal of the API server in that way;
-//! clients then go on under the same name as if they had never written.
+//! The user requests it by deleting the old EtcdCluster, or by naming its UID in an annotation of the new one. A tool
+//! that deletes and recreates the object after a rejected update does not count.
+//!
+//! Source: `kubectl apply --force` and GitOps tools react to a rejected update in that way, and clients then silently
+//! lose their writes.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use super::Invariant;
 use crate::{Observation, observation::Member};
 
-/// Remembers what served under the name last.
+/// Checks that a recreated EtcdCluster does not lose its predecessor's data unless the user requested it.
 #[derive(Default)]
 pub struct NoEmptySuccessor {
     earlier: Option<Served>,
 }
 
-/// A cluster that served.
+/// The last EtcdCluster that was seen serving clients.
 struct Served {
     uid: String,
-    /// When it was seen for the first time.
+    /// The time at which the cluster was first observed.
     since: Duration,
-    /// The ID that etcd gave it.
+    /// The etcd cluster ID.
     cluster: u64,
-    /// Highest revision of the store. It is 1 before anything is written.
+    /// The highest observed revision. It is 1 before anything is written.
     revision: i64,
 }
 
@@ -35,7 +34,7 @@ impl Invariant for NoEmptySuccessor {
     }
 
     fn source(&self) -> &'static str {
-        "tools that delete and create what the API server refuses to update"
+        "tools that delete and recreate an object when the API server rejects an update"
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
@@ -48,8 +47,8 @@ impl Invariant for NoEmptySuccessor {
                 || names(&resource.annotations, &before.uid);
             return (!asked && before.is_lost_in(newest)).then(|| {
                 format!(
-                    "EtcdCluster {} serves revision {} in the place of {}, which had revision {}, and \
-                     nobody asked for that",
+                    "EtcdCluster {} serves revision {} in place of {}, which had revision {}, \
+                     although the user did not request an empty cluster",
                     resource.uid, newest.revision, before.uid, before.revision
                 )
             });
@@ -84,7 +83,7 @@ mod tests {
     use super::*;
     use crate::observation::example::{look, voter};
 
-    /// A look at a cluster of this UID, whose store has this revision.
+    /// Returns an observation of a cluster with this UID and revision.
     fn serves(at: u64, uid: &str, revision: i64) -> Observation {
         let mut look = look(at, 10, &[voter(1)], &[1]);
         look.resource.as_mut().expect("there").uid = uid.to_owned();
@@ -99,7 +98,7 @@ mod tests {
         assert_eq!(rule.judge(&serves(1, "a", 2)), None);
         assert_eq!(rule.judge(&serves(5, "a", 90)), None);
         let judged = rule.judge(&successor);
-        assert_eq!(rule.judge(&successor), None, "it is told once");
+        assert_eq!(rule.judge(&successor), None, "it is reported once");
         judged
     }
 

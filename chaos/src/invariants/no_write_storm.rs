@@ -1,10 +1,8 @@
-//! No object is written over and over.
+//! Invariant: the operator writes one object at most [`MAX_WRITES`] times per [`COUNTING_PERIOD`].
 //!
-//! Statement: an operator writes one object at most [`MOST`] times in [`WITHIN`].
-//! Source: a controller whose caches are behind sees its own write undone, and writes again as fast
-//! as the API server answers; everybody else on that server pays for it (Kubernetes documentation,
-//! "API Priority and Fairness", exists for such clients). A patch that names the revision it is
-//! about is refused instead.
+//! Source: a controller with a stale cache does not see its own write and repeats it in a hot loop, which slows down
+//! every other client of the API server (Kubernetes documentation, "API Priority and Fairness"). A patch with a
+//! `resourceVersion` precondition is rejected instead.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -14,12 +12,12 @@ use std::{
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct};
 
-/// Writes of one object that are still those of an operator that gets somewhere.
+/// The maximum number of writes to one object per [`COUNTING_PERIOD`].
 pub const MOST: usize = 20;
-/// The time in which they are counted.
+/// The length of the sliding window in which writes are counted.
 pub const WITHIN: Duration = Duration::from_secs(1);
 
-/// Has no memory: a look tells all that was sent so far.
+/// Checks that the operator does not write any object in a hot loop.
 pub struct NoWriteStorm;
 
 impl Invariant for NoWriteStorm {
@@ -41,15 +39,14 @@ impl Invariant for NoWriteStorm {
     }
 }
 
-/// When each object was written lately.
+/// Tracks the times of recent writes to each object.
 #[derive(Debug, Default)]
 pub struct Lately {
     writes: BTreeMap<String, VecDeque<Duration>>,
 }
 
 impl Lately {
-    /// Counts a write at this time on the world's clock; a forbidden act when it is one too many. After
-    /// that the count begins anew.
+    /// Records a write at time `at`. If it exceeds [`MAX_WRITES`], returns a write storm and resets the count.
     pub fn written(&mut self, object: &str, at: Duration) -> Option<ForbiddenAct> {
         let old = |written: &Duration| *written + WITHIN <= at;
         if !self.writes.contains_key(object) {

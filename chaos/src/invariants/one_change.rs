@@ -1,15 +1,13 @@
-//! One new voter at a time, learners within etcd's limit.
+//! Invariant: the membership has at most one unstarted voter, and at most as many learners as etcd allows (one, or two
+//! from 3.6).
 //!
-//! Statement: never more than one voter in the membership that has not started yet, and never more
-//! learners than etcd allows: one, from 3.6 on two.
-//! Source: Raft dissertation (Ongaro 2014), 4.1, single-server changes; etcd documentation on
-//! learners (`max-learners`). etcd's own reconfiguration check does not refuse a second voter that
-//! has not started in every version.
+//! Source: Raft dissertation (Ongaro 2014), 4.1, single-server changes; etcd documentation on learners
+//! (`max-learners`). Not every etcd version rejects a second unstarted voter.
 
 use super::Invariant;
 use crate::{Observation, observation::List};
 
-/// Has no memory.
+/// Checks the number of unstarted voters and of learners in the membership.
 pub struct OneChange;
 
 impl Invariant for OneChange {
@@ -29,8 +27,12 @@ impl Invariant for OneChange {
         }
         let learners = list.members.iter().filter(|listed| listed.learner).count();
         let limit = learner_limit(look, list);
-        (learners > limit)
-            .then(|| format!("{learners} learners where {limit} are allowed: {}", ids(list)))
+        (learners > limit).then(|| {
+            format!(
+                "the membership has {learners} learners, but the limit is {limit}: {}",
+                ids(list)
+            )
+        })
     }
 }
 
@@ -42,11 +44,11 @@ fn ids(list: &List) -> String {
     described.collect::<Vec<_>>().join(", ")
 }
 
-/// The limit of the oldest version that runs.
+/// Returns the learner limit of the oldest running etcd version.
 fn learner_limit(look: &Observation, list: &List) -> usize {
     let old = look.members().any(|member| member.version.starts_with("3.5."));
     let mut others = look.others.iter().filter_map(|pod| pod.member.as_ref());
-    // Those of others allow one, until they have left.
+    // External members are assumed to allow only one learner.
     let others_count = others.any(|member| list.ids().contains(&member.id));
     if old || others_count { 1 } else { 2 }
 }

@@ -1,4 +1,4 @@
-//! Members that their user has stopped.
+//! Tests for members that the user has stopped with the `fenced` annotation.
 
 use operator::{
     observe::Observed,
@@ -18,7 +18,7 @@ const THREE: &str = "want 3 on 3.5.21 bootstrapped
     demo-2 voter
     fenced demo-1";
 
-/// The plan, and the one after it, once its files are there.
+/// Plans, applies the planned member configuration, and plans again. Returns both plans.
 fn twice(desired: &Desired, observed: &mut Observed) -> (Plan, Plan) {
     let first = plan(desired, observed, NOW);
     observed.config = first.config.clone();
@@ -91,10 +91,11 @@ fn a_stopped_member_stays_stopped_and_nobody_is_put_in_its_place() {
     let (desired, mut observed) = read(stopped);
     let (_, second) = twice(&desired, &mut observed);
     assert_eq!((stops(&second), &second.action), (vec!["demo-1.yaml"], &None));
-    let told = second.waiting.expect("it is told").to_string();
+    let told = second.waiting.expect("a reason").to_string();
     assert!(told.contains("demo-1 is stopped, since the annotation"), "{told}");
 
-    // Its volume would go with it, and etcd adds nobody beside it. A new pod has not said yet that it ends.
+    // The cluster is not resized: scaling down would delete the fenced member's volume, and etcd rejects new members
+    // while one is down. This also holds for a new pod that has not exited yet.
     for size in [2, 5] {
         let young = stopped.replace("dead says fenced crashes 6", "pending");
         for sketch in [stopped, &young] {
@@ -102,7 +103,7 @@ fn a_stopped_member_stays_stopped_and_nobody_is_put_in_its_place() {
             observed.config = second.config.clone();
             let plan = plan(&desired, &observed, NOW);
             assert_eq!((stops(&plan), &plan.action), (vec!["demo-1.yaml"], &None), "{sketch}");
-            let told = plan.waiting.expect("it is told").to_string();
+            let told = plan.waiting.expect("a reason").to_string();
             assert!(told.contains("the cluster keeps its size meanwhile"), "{told}");
         }
     }
@@ -118,7 +119,7 @@ fn whoever_comes_after_a_fenced_member_is_not_meant() {
     desired.fenced = vec!["demo-1/abc".to_owned()];
     let (first, second) = twice(&desired, &mut observed);
     assert_eq!((stops(&first), &second.action), (vec![], &None));
-    let told = second.waiting.expect("it is told").to_string();
+    let told = second.waiting.expect("a reason").to_string();
     assert!(told.contains("another member has its place by now"), "{told}");
 }
 

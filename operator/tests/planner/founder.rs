@@ -1,4 +1,4 @@
-//! The only member of a cluster that an earlier release has bootstrapped without a seed pod.
+//! Tests for a single-member cluster that an earlier operator release bootstrapped without a seed pod.
 
 use jiff::SignedDuration;
 use operator::{
@@ -10,7 +10,7 @@ use operator::{
 
 use super::sketch::{NOW, read};
 
-/// A sketch in which demo-0 is the member that began the cluster alone.
+/// Parses `sketch` and gives demo-0 the IDs of a member that bootstrapped the cluster alone.
 fn founded(sketch: &str) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     let id = desired.identity.bootstrap_member_id(0);
@@ -40,10 +40,10 @@ fn refreshes(desired: &Desired, observed: &Observed) -> bool {
 fn the_kubelet_is_asked_for_the_second_file_once_that_is_written() {
     let (desired, mut observed) = founded(ALONE);
     observed.pods.get_mut(&0).expect("there").started = Some(NOW - SignedDuration::from_hours(1));
-    assert!(refreshes(&desired, &observed), "however late the operator is");
+    assert!(refreshes(&desired, &observed), "the pod's age must not matter");
     let first = [(0, desired.identity.bootstrap_member_id(0))].into();
     observed.config = Some(member_config::bootstrap_files(&desired, &first));
-    assert!(!refreshes(&desired, &observed), "it would bring the first one again");
+    assert!(!refreshes(&desired, &observed), "a refresh would mount the bootstrap config again");
 }
 
 #[test]

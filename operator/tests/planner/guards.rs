@@ -20,14 +20,14 @@ use super::{
 
 const MIB: i64 = 1 << 20;
 
-/// Two healthy voters of three. Each test adds the rest.
+/// Two healthy voters of a three-member cluster. Each test adds the rest.
 const TWO: &str = "want 3 on 3.6.17 bootstrapped\n demo-0 leader\n demo-1 voter";
 
 fn two_and(more: &str) -> (Desired, Observed) {
     read(&format!("{TWO}\n {more}"))
 }
 
-/// The planned action, after the audit has accepted the plan.
+/// Returns the planned action, after asserting that the plan passes the audit.
 fn action((desired, observed): &(Desired, Observed)) -> Option<Action> {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
@@ -48,7 +48,7 @@ fn members(observed: &mut Observed) -> &mut Vec<operator::etcd::Member> {
     members
 }
 
-/// A cluster of three whose user has requested an in-place restore of the backup `b`.
+/// Returns a three-member cluster with a pending in-place restore of the backup `b`.
 fn restoring(first: First, size: Option<i64>) -> (Desired, Observed) {
     let (desired, mut observed) = two_and("demo-2 voter");
     let source = RestoreSource {

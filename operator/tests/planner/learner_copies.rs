@@ -1,4 +1,4 @@
-//! After a quorum loss, the advice counts a learner's copy of the data.
+//! Tests that the recovery advice after a quorum loss considers a learner's copy of the data.
 
 use jiff::SignedDuration;
 use operator::{
@@ -24,7 +24,7 @@ fn sketch(members: &str) -> String {
     format!("want 3 on 3.5.21 bootstrapped\n unavailable 90s\n {members}")
 }
 
-/// The membership is known only from the status, and demo-2 has revision 9.
+/// Makes the membership known only from the status, and puts demo-2 at revision 9.
 fn in_outage((desired, mut observed): (Desired, Observed)) -> (Desired, Observed) {
     let listed = report::member_statuses(&desired, &observed, NOW);
     observed.status.members.extend(listed.into_iter().filter(|it| it.name.starts_with("etcd")));

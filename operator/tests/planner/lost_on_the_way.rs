@@ -1,4 +1,4 @@
-//! A quorum recovery or a restore whose only volume loses its data before it is finished.
+//! Tests for a quorum recovery or a restore whose only volume loses its data before the operation completes.
 
 use operator::{
     desired::RestoreSource,
@@ -45,7 +45,8 @@ fn restoring(sketch: &str, replaces: Option<&str>) -> (Desired, Observed) {
     (desired, observed)
 }
 
-/// An in-place restore whose member was started, and exits because its data directory is empty.
+/// Returns a cluster in an in-place restore whose first member was started and exits because its data directory is
+/// empty.
 fn started_without_data() -> (Desired, Observed) {
     let sketch = format!(
         "want 1 on 3.5.21 bootstrapped\n demo-0 voter {LOST}\n membership unknown\n unavailable 90s"

@@ -1,10 +1,10 @@
-//! A member that exits because its etcd release is too old for its data.
+//! Tests for a member that exits because its etcd version is too old for its data.
 
 use operator::plan::{Action, Damage, Removal, plan};
 
 use super::sketch::{NOW, read};
 
-/// The plan for demo-2 on 3.5.21, while the other members run this release.
+/// Returns why demo-2, on 3.5.21, is removed (if it is) while the other members run the version `others`.
 fn removal_beside(others: &str) -> Option<Removal> {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 voter down says no-data",

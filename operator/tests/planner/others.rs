@@ -1,4 +1,4 @@
-//! Members that somebody else runs: tolerated, joined, and left to themselves.
+//! Tests for clusters with external members: tolerating them, joining their cluster, and leaving it.
 
 use operator::{
     etcd::{Member, MemberReport},
@@ -96,7 +96,7 @@ fn the_dead_leave_first_and_need_nobody_to_be_complete() {
     );
 }
 
-/// What a user reads while nobody answers for a majority.
+/// Returns the plan for `sketch` when no member has a leader and the external members are unreachable.
 fn cut_off(sketch: &str) -> Plan {
     let (desired, mut observed) = read(sketch);
     observed.status.members = report::member_statuses(&desired, &observed, NOW);
@@ -243,7 +243,7 @@ fn another_minor_release_waits_until_the_others_have_left() {
     );
 }
 
-/// What is planned for a new cluster that is to join one like this.
+/// Returns the plan for a new cluster that joins a healthy three-member external cluster, after applying `change`.
 pub(super) fn joining(change: impl FnOnce(&mut Desired, &mut HostCluster)) -> Plan {
     let (mut desired, mut observed) = read("want 3 on 3.5.21");
     let members: Vec<Member> = (0..3)

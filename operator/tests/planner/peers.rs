@@ -1,4 +1,4 @@
-//! Members that change how they reach each other.
+//! Tests for migrating peer URLs to TLS.
 
 use operator::{
     api::TlsMode,
@@ -14,7 +14,7 @@ use operator::{
 
 use crate::sketch::{NOW, read};
 
-/// A cluster that is to have TLS, whose pods listen like this.
+/// Returns a cluster whose spec requires TLS and whose pods have the given peer listeners.
 fn to_have_tls(sketch: &str, listeners: Listeners) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
     desired.tls = Some(Tls {
@@ -31,16 +31,16 @@ fn to_have_tls(sketch: &str, listeners: Listeners) -> (Desired, Observed) {
     (desired, observed)
 }
 
-/// Gives a member its new URL, as etcd does.
+/// Changes a member's peer URL to HTTPS in the observed membership, as etcd does after `MemberUpdate`.
 fn is_reached_over_tls(desired: &Desired, observed: &mut Observed, ordinal: usize) {
     let Membership::Known { members, .. } = &mut observed.membership else {
-        panic!("nobody tells the membership");
+        panic!("the membership is unknown");
     };
     let number = u32::try_from(ordinal).expect("few");
     members[ordinal].peer_urls = vec![desired.identity.peer_url_over(number, true)];
 }
 
-/// Whose URL the plan changes.
+/// Returns the ordinal of the member whose peer URL the plan changes to HTTPS.
 fn changed(desired: &Desired, observed: &Observed) -> Option<u32> {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), [], "{plan:?}");
@@ -76,7 +76,7 @@ fn no_url_changes_beside_a_learner_or_for_a_member_that_is_away() {
     let away = THREE.replace("demo-2 voter", "demo-2 voter down");
     let (desired, mut observed) = to_have_tls(&away, Listeners::Both);
     assert_eq!(changed(&desired, &observed), None);
-    // Once it has begun it is brought to its end: nobody could join in between.
+    // A migration that has started is completed, because no member can join while the URLs are mixed.
     is_reached_over_tls(&desired, &mut observed, 1);
     assert_eq!(changed(&desired, &observed), Some(2));
 }

@@ -1,10 +1,10 @@
-//! What is asked right before a step.
+//! Tests for the preconditions that the operator rechecks just before it executes an action.
 
 use operator::plan::plan;
 
 use crate::sketch::{NOW, read};
 
-/// The questions before the next action.
+/// Returns the descriptions of the preconditions of the next planned action.
 fn asked(text: &str) -> Vec<String> {
     let (desired, observed) = read(text);
     let action = plan(&desired, &observed, NOW).action.expect("something to do");

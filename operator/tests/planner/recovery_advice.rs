@@ -16,7 +16,8 @@ use super::{backups::with_backups, sketch::NOW};
 const RESTORE: &str = "etcd.etcd.io/restore=c/@latest/anyway/outage-20270115T080000Z";
 const RECOVER: &str = "etcd.etcd.io/recover-quorum=c/1";
 
-/// demo-1 and demo-2 have lost their volumes. The last full backup is an hour old and has revision 7.
+/// Returns a cluster in which demo-1 and demo-2 have lost their volumes. The last full backup is an hour old, at
+/// revision 7.
 fn lost(first_member: &str) -> (Desired, Observed) {
     let sketch = format!(
         "want 3 on 3.5.21 bootstrapped\n replicas 3\n {first_member}\n demo-1 voter down\n claim 1 other\n \
@@ -40,7 +41,8 @@ fn enable_log(observed: &mut Observed, revision: Option<i64>) {
     observed.logged_revision = revision;
 }
 
-/// The message and the pending approvals, after checking that the message has their commands in the same order.
+/// Returns the waiting message and the pending approvals, after asserting that the message lists their commands in the
+/// same order.
 fn advice(desired: &Desired, observed: &Observed) -> (String, Vec<String>) {
     let plan = plan(desired, observed, NOW);
     let approvals =

@@ -1,4 +1,4 @@
-//! Clusters that begin with a backup.
+//! Tests for restoring a backup, into a new cluster or in place.
 
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -124,7 +124,7 @@ const THREE: &str = "
     demo-1 voter
     demo-2 voter";
 
-/// The same cluster whose user wants a backup in its place.
+/// Returns a cluster with a pending in-place restore of the backup `b`.
 fn makes_room(text: &str, first: First) -> (Desired, Observed) {
     let (desired, mut observed) = restoring(text, None);
     let view = observed.restore.as_mut().expect("a view");
@@ -152,7 +152,7 @@ fn nobody_stops_for_a_backup_before_there_is_one_of_what_is_there() {
     let (desired, observed) = makes_room(THREE, First::Done);
     let stops = plan(&desired, &observed, NOW);
     assert_eq!((stops.replicas, audit(&desired, &observed, &stops)), (Some(0), vec![]));
-    // One that was to take the place of an earlier cluster has done so.
+    // A request that names an earlier cluster ID has already been completed.
     let (desired, mut observed) = makes_room(THREE, First::Done);
     observed.status.cluster_id = Some("c".into());
     observed.restore.as_mut().expect("a view").source.as_mut().expect("a source").replaces =
@@ -185,7 +185,7 @@ fn the_first_member_starts_as_another_cluster_once_the_others_are_gone() {
     let files = starts.config.expect("a configuration");
     let ids: Vec<_> = files.values().map(|it| member_config::member_id(it)).collect();
     assert_eq!((starts.replicas, ids), (Some(1), vec![Some(member)]));
-    // Once it starts it is not taken back, whatever becomes of the user's word.
+    // Once the first member starts, the restore continues even if the annotation is removed.
     observed.config = Some(files);
     observed.restore = None;
     observed.stateful_set.as_mut().expect("a set").replicas = 1;
@@ -206,7 +206,7 @@ fn a_pod_on_a_lost_node_does_not_hold_up_a_restore_and_a_majority_does() {
     };
     assert_eq!(left("2"), Some(Restoring::Fetch));
     assert_eq!(left("1 2"), None);
-    assert_eq!(left("0"), None, "it has the volume");
+    assert_eq!(left("0"), None, "pod 0 still mounts the volume");
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_backup_takes_the_place_of_what_it_has_become() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0";
     let (desired, mut observed) = makes_room(stopped, First::Done);
     let claim = observed.claims.get_mut(&0).expect("a claim");
-    // It was restored once already, in place of an earlier cluster.
+    // The same backup was already restored once, over an earlier cluster.
     claim.restored = Some("b".into());
     claim.replaces = Some("a".into());
     let step = |observed: &Observed| plan(&desired, observed, NOW).restoring;
@@ -302,7 +302,7 @@ fn what_is_there_is_backed_up_to_the_store_that_has_the_other_backup() {
     };
     let due = "create EtcdBackup before: b is restored in place of the cluster after it";
     assert_eq!(tasks(First::Make("before".into()), 3), [due]);
-    assert_eq!(tasks(First::Make("before".into()), 0), [""; 0], "nobody can be read");
+    assert_eq!(tasks(First::Make("before".into()), 0), [""; 0], "no member is running to back up");
     assert_eq!(tasks(First::Done, 3), [""; 0]);
     let (desired, mut observed) = makes_room(THREE, First::Make("before".into()));
     let view = observed.restore.as_mut().expect("a view");
@@ -337,7 +337,7 @@ fn whoever_wants_no_backup_restored_any_more_has_none_fetched() {
     assert_eq!(tasks, [Task::StopRestore { pod: "demo-restore".into(), uid: "r".into() }]);
 }
 
-/// A cluster whose first member was told to start with a backup in place of what it had.
+/// Returns a cluster in an in-place restore whose first member is configured to start from the restored data.
 fn begun(text: &str) -> (Desired, Observed) {
     let text = format!("want 3 on 3.5.21 bootstrapped\n replicas 1\n claim 0\n{text}");
     let (desired, mut observed) = makes_room(&text, First::Done);
@@ -392,11 +392,11 @@ fn a_pod_that_kubernetes_refuses_is_told_while_the_first_member_is_to_start() {
 fn a_restore_whose_first_member_does_not_start_can_be_taken_back() {
     let (desired, mut observed) = begun("pod 0 dead");
     observed.restore = None;
-    assert_eq!(plan(&desired, &observed, NOW).replicas, Some(1), "it starts");
+    assert_eq!(plan(&desired, &observed, NOW).replicas, Some(1), "the member is still starting");
     does_not_start(&mut observed);
     let stops = plan(&desired, &observed, NOW);
     assert_eq!((stops.replicas, &stops.config), (Some(0), &None));
-    // Caches may not show yet that its pod was just made.
+    // The cache may not show a newly created pod yet.
     observed.pods.clear();
     observed.membership = Membership::NotAsked;
     observed.stateful_set.as_mut().expect("a set").replicas = 0;
@@ -436,7 +436,7 @@ fn a_pod_that_never_gets_to_restore_is_made_anew_from_what_the_spec_says_by_now(
     let again = Some(Restoring::CleanUp { pod: "r".into() });
     assert_eq!(step(90, Some("ImagePullBackOff")), None);
     assert_eq!(step(301, Some("ImagePullBackOff")), again);
-    assert_eq!(step(301, None), None, "it is at work");
+    assert_eq!(step(301, None), None, "the pod is still restoring");
 }
 
 #[test]
@@ -452,7 +452,7 @@ fn whoever_has_stopped_for_a_backup_that_fails_is_told_the_way_back() {
     };
     let first = told(&mut observed);
     assert!(first.contains("no bucket; to have the cluster start as it was, remove"));
-    // Once, also while the next try is on its way.
+    // The message stays the same while the next attempt starts.
     observed.restore.as_mut().expect("a view").pod = None;
     assert_eq!(told(&mut observed), first);
 }
@@ -481,6 +481,6 @@ fn nobody_starts_again_since_kubernetes_does_not_say_where_the_backup_is() {
     let stopped = format!("{THREE}\n membership unknown\n replicas 0");
     let unanswered = "failed to read EtcdBackup b: timeout";
     assert_eq!(pods(&stopped, unanswered), None);
-    assert_eq!(pods(THREE, unanswered), Some(3), "it serves");
+    assert_eq!(pods(THREE, unanswered), Some(3), "the cluster is still serving");
     assert_eq!(pods(&stopped, "there is no EtcdBackup named b"), Some(3));
 }

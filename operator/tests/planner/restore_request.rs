@@ -26,7 +26,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// A cluster at revision 100 whose user has requested a restore.
+    /// Creates a cluster at revision 100 with a pending in-place restore request.
     fn new(sketch: &str, to: Option<Moment>, first: First) -> Self {
         let (desired, mut observed) = read(sketch);
         observed.databases.insert(0, Database { revision: 100, ..Database::default() });
@@ -48,7 +48,7 @@ impl Cluster {
         self.observed.restore.as_mut().expect("a view")
     }
 
-    /// Plans and writes the status, so many minutes after the request.
+    /// Plans and updates the status, `minutes` after the request.
     fn reconcile(&mut self, minutes: i64) -> Plan {
         let now = NOW + SignedDuration::from_mins(minutes);
         let plan = plan(&self.desired, &self.observed, now);

@@ -1,4 +1,4 @@
-//! A status in which an earlier release has set `beganAgain`.
+//! Tests for a member that an earlier operator release marked as split-brained (`status.members[].beganAgain`).
 
 use operator::{
     observe::Observed,
@@ -21,7 +21,7 @@ fn the_marked_member_is_ignored_and_the_user_is_told_how_to_replace_it() {
     let (desired, observed) = marked("");
     assert_eq!(observed.answer_of(0), None);
     let plan = plan(&desired, &observed, NOW);
-    assert_eq!(plan.action, None, "after a removal, nothing would mark its answers as wrong");
+    assert_eq!(plan.action, None, "after a removal, nothing would mark its responses as invalid");
     let waiting = plan.waiting.expect("a reason").to_string();
     assert!(waiting.contains("delete its PVC and then its pod"), "{waiting}");
 }

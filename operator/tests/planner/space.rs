@@ -1,4 +1,4 @@
-//! Databases that are full, or full of what nobody needs any more.
+//! Tests for defragmentation and the `NOSPACE` alarm.
 
 use operator::{
     api::Defragmentation,
@@ -19,7 +19,7 @@ const RUNS: &str = "want 3 on 3.6.17 bootstrapped
     demo-1 voter
     demo-2 voter";
 
-/// A cluster in which each database takes so many MiB, of which so many are in use.
+/// Returns a cluster with the given quota and, for each member, `(database size, size in use)`, all in MiB.
 fn cluster(text: &str, quota: i64, databases: &[(i64, i64)]) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(text);
     desired.options.quota_backend_bytes = Some(quota * MIB);
@@ -34,13 +34,13 @@ fn cluster(text: &str, quota: i64, databases: &[(i64, i64)]) -> (Desired, Observ
     (desired, observed)
 }
 
-/// What is done; everybody has heard of the alarm of member 1.
+/// Returns the audited plan as text, without its pod and config counts.
 fn step(desired: &Desired, observed: &Observed) -> String {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     let told = print(&plan);
     let told = told.strip_prefix("3 pods, 3 configs, ");
-    told.expect("nothing is done about pods").to_owned()
+    told.expect("the pods and configs are unchanged").to_owned()
 }
 
 fn alarm(observed: &mut Observed) {
@@ -68,9 +68,9 @@ fn it_is_left_where_little_is_won_unless_the_quota_is_near() {
         let (desired, observed) = cluster(RUNS, quota, &[(20, 20), (size, in_use), (20, 20)]);
         step(&desired, &observed) != "nothing to do"
     };
-    assert!(!does(2048, 900, 600), "a third");
+    assert!(!does(2048, 900, 600), "only a third is free");
     assert!(!does(2048, 150, 60), "less than 100 MiB");
-    assert!(does(1024, 900, 600), "a third of what is almost full");
+    assert!(does(1024, 900, 600), "a third is free and the quota is near");
     assert!(!does(1024, 900, 850), "nothing");
 }
 
@@ -114,7 +114,11 @@ fn it_is_left_where_it_does_harm_or_is_not_wanted() {
     for claim in observed.claims.values_mut() {
         claim.capacity = claim.requested.clone();
     }
-    assert_eq!(step(&desired, &observed), "nothing to do", "1 GiB is too small for both");
+    assert_eq!(
+        step(&desired, &observed),
+        "nothing to do",
+        "1 GiB is too small for the database and its copy"
+    );
     for claim in observed.claims.values_mut() {
         claim.capacity = None;
     }

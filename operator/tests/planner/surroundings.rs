@@ -1,4 +1,4 @@
-//! What other people's clusters have: refusals, logins, and nodes that are not heard of.
+//! Tests for conditions outside the operator's control: etcd auth, rejected pods, slow elections and resized PVCs.
 
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -33,7 +33,7 @@ fn said(status: &EtcdClusterStatus, kind: &str) -> (String, String, String) {
     words.into()
 }
 
-/// A cluster of three in which etcd answers nobody without a login.
+/// Returns a three-member cluster in which etcd rejects the operator's unauthenticated requests.
 fn locked() -> (Desired, Observed) {
     let (desired, mut observed) = read(RUNS);
     observed.status.phase = Phase::Running;
@@ -82,7 +82,7 @@ fn what_kubernetes_refuses_is_told_in_its_own_words() {
     assert!(message.contains(why), "{message}");
 }
 
-/// An election with a timeout of ten seconds may take twenty.
+/// With an election timeout of ten seconds, an election may take twenty.
 #[test]
 fn a_member_without_a_leader_is_given_the_time_that_its_elections_take() {
     let withdrawn = "want 3 on 3.5.21 bootstrapped
@@ -99,7 +99,7 @@ fn a_member_without_a_leader_is_given_the_time_that_its_elections_take() {
     assert!(planned.contains("nothing to do"), "{planned}");
 }
 
-/// What Kubernetes makes of `1.2Gi`: the status has to be one that the API server takes.
+/// Kubernetes stores `1.2Gi` as `1288490188800m`. The status must hold a value that the API server accepts.
 #[test]
 fn a_volume_of_a_broken_number_of_bytes_is_told_in_whole_ones() {
     let (desired, mut observed) = read(RUNS);

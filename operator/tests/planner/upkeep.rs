@@ -1,4 +1,4 @@
-//! What users say of who may touch the members, and when.
+//! Tests for pausing, maintenance windows and user-requested restarts.
 
 use operator::{
     api::{Maintenance, MaintenanceWindow},
@@ -59,7 +59,7 @@ fn a_paused_cluster_is_left_as_it_is_and_told_what_would_be_done() {
     assert!(message.contains("restart the pod of member 2"), "{message}");
 }
 
-/// NOW is 2027-01-15 08:00 in UTC, a Friday.
+/// Returns a two-hour maintenance window on the cron `schedule`. `NOW` is Friday, 2027-01-15 08:00 UTC.
 fn window(schedule: &str) -> Option<Maintenance> {
     let window = MaintenanceWindow {
         schedule: schedule.to_owned(),
@@ -83,7 +83,7 @@ fn healthy_members_are_restarted_in_their_window_or_once_that_is_approved() {
     assert!(message.contains("opens at 2027-01-16T02:00:00Z"), "{message}");
     assert!(message.contains("maintenance-approved-at=$(date"), "{message}");
     let (ready, ..) = condition(&desired, &observed, "Ready");
-    assert_eq!(ready, "True", "nobody is to be called at night for it");
+    assert_eq!(ready, "True", "waiting for a window must not trigger an alert");
     for (approval, expected) in [
         ("2027-01-15T07:59:00Z", restarts),
         ("2027-01-15", restarts),
@@ -96,7 +96,7 @@ fn healthy_members_are_restarted_in_their_window_or_once_that_is_approved() {
     }
     let (_, _, message) = condition(&desired, &observed, "Progressing");
     assert!(message.contains("\"yes\", which is no time"), "{message}");
-    // What is broken is mended at any time.
+    // A broken member is repaired outside the window too.
     let sick = "want 3 on 3.5.21 bootstrapped
         demo-0 leader
         demo-1 voter
@@ -126,7 +126,7 @@ fn whoever_is_to_be_restarted_waits_for_no_window_but_for_the_others() {
     assert!(!step(&desired, &observed).contains("restart the pod of member 0"));
 }
 
-/// The pods of a StatefulSet are made anew by drains at any time, and are to come back as they were.
+/// A node drain can recreate a pod at any time, so the pod template must not change before the window opens.
 #[test]
 fn what_waits_for_a_window_comes_with_no_drain() {
     let (mut desired, mut observed) = read(OUTDATED);
@@ -136,7 +136,7 @@ fn what_waits_for_a_window_comes_with_no_drain() {
     assert!(!keeps(&desired, &observed));
     desired.maintenance = Some(Maintenance::default());
     assert!(keeps(&desired, &observed));
-    // An image that nobody can pull is mended by the next one.
+    // An image that cannot be pulled is fixed by applying the new template immediately.
     let pod = observed.pods.get_mut(&1).expect("there");
     pod.running = false;
     pod.created = Some(NOW - jiff::SignedDuration::from_mins(5));
@@ -164,7 +164,7 @@ fn what_cannot_wait_does_not() {
         let report = report.as_mut().expect("answers");
         report.errors = vec!["memberID:16 alarm:NOSPACE ".to_owned()];
     };
-    assert!(!waits(is_full), "a larger quota is the way out");
+    assert!(!waits(is_full), "a full database needs the larger quota immediately");
 }
 
 #[test]

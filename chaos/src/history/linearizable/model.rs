@@ -35,7 +35,7 @@ impl<'a> KeyState<'a> {
         }
     }
 
-    /// The state after etcd has applied the request.
+    /// Returns the state after etcd has applied the request.
     pub(super) fn after(&self, request: &'a Request) -> Self {
         let mut next = self.clone();
         if !self.accepts(request) {

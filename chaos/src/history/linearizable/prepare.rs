@@ -22,21 +22,21 @@ pub(super) struct Problem<'a> {
     pub(super) optional: Vec<Optional<'a>>,
 }
 
-/// An operation that every order must contain.
+/// An operation that every linearization must contain.
 pub(super) struct Required<'a> {
     pub(super) operation: &'a Operation,
-    /// The latest time at which it can have taken effect.
+    /// The latest time at which the operation can have taken effect.
     pub(super) deadline: Duration,
 }
 
-/// Equal requests of unknown outcome. An order may contain any number of them.
+/// A group of equal requests with unknown outcomes. A linearization may contain any number of them.
 pub(super) struct Optional<'a> {
     pub(super) request: &'a Request,
-    /// Their call times, sorted.
+    /// The call times of the requests, sorted.
     pub(super) calls: Vec<Duration>,
 }
 
-/// Prepares the operations on one key.
+/// Splits the operations on one key into required and optional ones, and drops the irrelevant ones.
 pub(super) fn problem<'a>(operations: &[&'a Operation]) -> Problem<'a> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.began);
@@ -60,7 +60,7 @@ pub(super) fn problem<'a>(operations: &[&'a Operation]) -> Problem<'a> {
 /// The values and leases that operations refer to.
 #[derive(Default)]
 struct Uses<'a> {
-    /// When a response first returned each value.
+    /// For each value, the time at which a response first returned it.
     returned: BTreeMap<&'a str, Duration>,
     /// Values that a transaction expected.
     compared: BTreeSet<&'a str>,

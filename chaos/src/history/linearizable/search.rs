@@ -13,7 +13,7 @@ use std::{
 use super::{model::KeyState, prepare::Problem};
 use crate::history::Operation;
 
-/// How a search ended.
+/// The result of the search on one key.
 pub(super) enum Conclusion<'a> {
     Linearizable,
     /// No valid order exists. The longest valid prefix ends before this operation.
@@ -21,7 +21,7 @@ pub(super) enum Conclusion<'a> {
     OutOfBudget,
 }
 
-/// The state after a prefix of an order.
+/// A search node: the state after a prefix of a linearization.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Position<'a> {
     /// The number of required operations that are either in the prefix or in `ready`.
@@ -31,10 +31,10 @@ struct Position<'a> {
     state: KeyState<'a>,
 }
 
-/// How many operations of each optional group a prefix contains, by the index of the group.
+/// The number of operations that a prefix uses from each optional group, by group index.
 type Used = BTreeMap<usize, usize>;
 
-/// Searches for an order in at most `budget` steps.
+/// Searches for a linearization in at most `budget` steps.
 pub(super) fn run<'a>(problem: &Problem<'a>, budget: usize) -> Conclusion<'a> {
     let mut queue = VecDeque::from([(Position::default().admit(problem), Used::new())]);
     let mut visited: BTreeMap<Position<'a>, Vec<Used>> = BTreeMap::new();
@@ -66,7 +66,7 @@ fn is_subset(fewer: &Used, more: &Used) -> bool {
 }
 
 impl<'a> Position<'a> {
-    /// The ready operation with the earliest deadline; `None` once the order is complete.
+    /// Returns the ready operation with the earliest deadline; `None` once the linearization is complete.
     fn most_urgent(&self, problem: &Problem<'a>) -> Option<usize> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
@@ -84,7 +84,7 @@ impl<'a> Position<'a> {
         self
     }
 
-    /// The position after a ready operation, if its response is possible here.
+    /// Returns the node after a ready operation, if its response is possible in this state.
     fn after_required(&self, problem: &Problem<'a>, index: usize) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows(request, response).then(|| {
@@ -93,7 +93,7 @@ impl<'a> Position<'a> {
         })
     }
 
-    /// The positions after each optional operation that was called by `now` and changes the state.
+    /// Returns the nodes after each optional operation that was called by `now` and changes the state.
     fn after_optional(
         &self,
         problem: &Problem<'a>,

@@ -120,7 +120,7 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
     assert!(!in_sequence(outages.chain(end(Some("a")))));
 }
 
-/// Tries every order, without any of the checker's reductions.
+/// Whether a linearization exists, by brute force and without the checker's reductions.
 fn has_order<'a>(state: &KeyState<'a>, open: &[&'a Operation]) -> bool {
     let answered = open.iter().filter(|it| it.response != Unknown);
     let Some(deadline) = answered.map(|it| it.ended).min() else { return true };
