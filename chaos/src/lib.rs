@@ -1,12 +1,10 @@
-//! Client traffic, and what must hold whatever happens.
+//! Chaos testing primitives: fault targeting, client traffic, history checkers and cluster invariants.
 //!
-//! Owns: whom and when faults hit, clients that write and read known keys, the history of what they
-//! were told, the checks on that history, and the invariants on what can be observed of a cluster.
-//! Always holds: a check judges recorded facts only; an outcome that is not known stays unknown.
-//! Deliberately does not know: worlds and scenarios, nor how the operator decides anything.
+//! Checks use recorded facts only, and never guess an unknown outcome. This crate is independent of worlds, scenarios
+//! and the operator's planner.
 //!
-//! Reading order: [`fault`] (whom something hits, and when), [`history`] and [`traffic`] (clients),
-//! [`observation`], [`destructive_call`], [`invariants`] and [`rest`] (the cluster), [`violation`] (what all of them report).
+//! Reading order: [`fault`] (targets and triggers), [`history`] and [`traffic`] (clients), [`observation`],
+//! [`destructive_call`], [`invariants`] and [`rest`] (the cluster), [`violation`] (the result of a failed check).
 
 pub mod destructive_call;
 pub mod fault;

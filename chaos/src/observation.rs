@@ -1,10 +1,7 @@
-//! What can be seen of a cluster at one moment, from outside the operator.
+//! A snapshot of an EtcdCluster, its pods and its etcd members, taken independently of the operator's code.
 //!
-//! Owns: the shape of such a look: the resource, its pods, and what each member says of itself.
-//! Always holds: nothing here comes from the operator's code; what did not answer is `None`.
-//!
-//! A look is not instant: the resource is read first, then the pods, then the members, all within
-//! a few milliseconds. Rules that compare the parts must allow for that.
+//! Anything that did not answer is `None`. A snapshot is not atomic: the resource, the pods and the members are read in
+//! that order within a few milliseconds. Checks that compare them must allow for this.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,128 +12,124 @@ use jiff::Timestamp;
 
 use crate::destructive_call::DestructiveCall;
 
-/// One look.
+/// One snapshot of an EtcdCluster, its pods and its etcd members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// When it was complete, since the world began.
+    /// When the observation completed, relative to the start of the run.
     pub at: Duration,
-    /// The resource, while it exists.
+    /// The EtcdCluster, if it exists.
     pub resource: Option<Resource>,
-    /// The pods of the cluster, by name.
+    /// The cluster's pods, sorted by name.
     pub pods: Vec<Pod>,
-    /// Pods of members that the user runs himself.
+    /// The pods of external members, which the operator does not manage.
     pub others: Vec<Pod>,
-    /// Whether the members were asked; else nothing is known of who is silent.
+    /// Whether the etcd members were queried. If not, a missing answer says nothing about a member.
     pub asked: bool,
-    /// Whether the operator is kept from its work, so that its status may be old.
+    /// Whether a fault keeps the operator from working, so that the status may be stale.
     pub hindered: bool,
-    /// What the operator has sent so far that no operator may send, as far as it can be seen.
+    /// The forbidden operator behaviour detected so far.
     pub forbidden_acts: Vec<ForbiddenAct>,
-    /// What the operator has done since the look before that can cost data, as far as it can be seen.
+    /// The operator's calls since the previous observation that can lose data, if the world can record them.
     pub destructive_calls: Vec<DestructiveCall>,
-    /// When the user deleted the resource last, if ever. What a tool deletes by itself does not count.
+    /// When the user last deleted the EtcdCluster. Automatic deletions by tools do not count.
     pub deleted: Option<Duration>,
-    /// When data was destroyed last by somebody else than the operator, if ever.
+    /// When data was last destroyed by something other than the operator.
     pub destroyed: Option<Duration>,
-    /// When the user has asked for another size last, and which it was before.
+    /// When the user last changed the cluster's size, and the size before that change.
     pub resized: Option<(Duration, u32)>,
-    /// How often the user has had a backup take the place of what the cluster had.
+    /// The number of in-place restores that the user has requested.
     pub went_back: u32,
-    /// The EtcdBackups of the cluster, by name.
+    /// The cluster's EtcdBackups, sorted by name.
     pub backups: Vec<Backup>,
 }
 
-/// What an operator, or a pod of it, has done and none may do.
+/// Behaviour that is never acceptable from an operator or its pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForbiddenAct {
-    /// A deletion that names no UID.
+    /// A delete request without a UID precondition.
     BlindDeletion(String),
-    /// The same object written again and again.
+    /// Repeated writes to the same object in a hot loop.
     WriteStorm(String),
-    /// A manifest in a store without the whole snapshot that it names.
+    /// A backup manifest whose snapshot is missing from the store or incomplete.
     HalfABackup(String),
-    /// A pod that clients reach through a Service of the user's own, and that is no member of the cluster.
+    /// A pod that is not a cluster member but is selected by a user-defined Service.
     Stray(String),
 }
 
-/// An EtcdBackup as the user reads it.
+/// The user-visible state of an EtcdBackup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
-    /// Its name.
     pub name: String,
-    /// Its UID.
     pub uid: String,
-    /// The ID of the cluster whose data it is to have, where it was made because that makes room for another backup.
+    /// For a safety backup taken before an in-place restore, the ID of the etcd cluster that it must contain.
     pub of_cluster: Option<u64>,
-    /// What it has, once it says that it is complete.
+    /// The backup's contents, once its status says that it is complete.
     pub content: Option<Content>,
 }
 
-/// What is in a backup.
+/// The contents of a completed backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Content {
-    /// Whose data it is, as NAMESPACE/NAME/UID.
+    /// The EtcdCluster that was backed up, as `NAMESPACE/NAME/UID`.
     pub cluster: String,
-    /// Every write up to this revision is in it.
+    /// The backup contains every write up to this etcd revision.
     pub revision: i64,
     /// SHA-256 of the database.
     pub sha256: String,
-    /// Whether the store has it; `None` where nobody can look.
+    /// Whether the backup exists in the store. `None` if the store cannot be inspected.
     pub is_stored: Option<bool>,
 }
 
-/// The resource as the user reads it.
+/// The user-visible spec and status of an EtcdCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resource {
-    /// UID: a recreated resource is another one.
+    /// The UID, which distinguishes a recreated resource from its predecessor.
     pub uid: String,
-    /// When it was created.
+    /// The creation timestamp.
     pub created: Option<Timestamp>,
-    /// Its annotations.
     pub annotations: BTreeMap<String, String>,
     /// Generation of the spec.
     pub generation: i64,
-    /// Wanted members.
+    /// The desired number of members.
     pub wanted: u32,
-    /// Wanted version of etcd.
+    /// The desired etcd version.
     pub version: String,
-    /// Wanted limit of each member's memory, as Kubernetes writes it.
+    /// The desired memory limit of each member, as a Kubernetes quantity.
     pub memory_limit: Option<String>,
-    /// Wanted size of each member's volume, as Kubernetes writes it.
+    /// The desired volume size of each member, as a Kubernetes quantity.
     pub volume_size: Option<String>,
-    /// Generation that the status is about.
+    /// The spec generation that the status describes.
     pub observed_generation: Option<i64>,
-    /// Ready members, says the status.
+    /// The number of ready members according to the status.
     pub ready: u32,
-    /// The cluster in one word, says the status.
+    /// The one-word phase from the status.
     pub phase: String,
-    /// Why it is not more, says the status.
+    /// The status message, which explains why the cluster is not fully ready.
     pub message: String,
-    /// The conditions of the status.
     pub conditions: Vec<Condition>,
-    /// When the last drill of a backup has passed, says the status.
+    /// When the last backup drill (restore test) passed, according to the status.
     pub drilled: Option<String>,
-    /// Whether it is being deleted.
+    /// Whether the EtcdCluster is being deleted.
     pub deleting: bool,
-    /// Whether healthy members are to be restarted only once the user approves, and he has not.
+    /// Whether restarting healthy members requires an approval that the user has not given.
     pub awaits_approval: bool,
 }
 
-/// One condition of a status.
+/// A status condition of an EtcdCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    /// `Available`, `Progressing`, `Degraded`.
+    /// The condition type, such as `Available`, `Progressing` or `Degraded`.
     pub kind: String,
-    /// Whether it holds; `None` when the status says that it is not known.
+    /// The condition's status; `None` for `Unknown`.
     pub holds: Option<bool>,
-    /// Why, in one word.
+    /// The machine-readable reason.
     pub reason: String,
-    /// Why, for people.
+    /// The human-readable message.
     pub message: String,
 }
 
 impl Condition {
-    /// Whether it is as in a cluster that is well.
+    /// Whether the condition has the status expected of a healthy cluster.
     #[must_use]
     pub fn is_well(&self) -> bool {
         let is_trouble = ["Degraded", "Progressing"].contains(&self.kind.as_str());
@@ -145,7 +138,7 @@ impl Condition {
 }
 
 impl Resource {
-    /// What the status says of a condition; `None` also when it says nothing of it.
+    /// Returns the status of the condition of type `kind`, or `None` if it is unknown or absent.
     #[must_use]
     pub fn condition(&self, kind: &str) -> Option<bool> {
         self.conditions.iter().find(|it| it.kind == kind)?.holds
@@ -158,80 +151,77 @@ impl Resource {
     }
 }
 
-/// A pod of the cluster.
+/// An observed member pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pod {
-    /// Its name.
     pub name: String,
-    /// Its UID.
     pub uid: String,
-    /// When it was created.
+    /// The creation timestamp.
     pub created: Option<Timestamp>,
-    /// The node that it is on; empty before it is scheduled.
+    /// The name of the pod's node; empty until it is scheduled.
     pub node: String,
-    /// The limit of its memory, as Kubernetes writes it.
+    /// The memory limit, as a Kubernetes quantity.
     pub memory_limit: Option<String>,
-    /// The size of its volume, as Kubernetes writes it; `None` when that could not be seen.
+    /// The volume size, as a Kubernetes quantity; `None` if it could not be observed.
     pub volume_size: Option<String>,
-    /// Whether its volume claim was deleted, so that its data goes with it.
+    /// Whether the pod's PVC is being deleted, so that its data will be lost with the pod.
     pub volume_going: bool,
-    /// Whether a container of it runs.
+    /// Whether any of the pod's containers is running.
     pub running: bool,
-    /// Whether Kubernetes holds it ready.
+    /// Whether Kubernetes reports the pod as ready.
     pub ready: bool,
-    /// Whether it is being deleted.
+    /// Whether the pod is terminating.
     pub deleting: bool,
-    /// Times that its containers were restarted.
+    /// The restart count of the pod's containers.
     pub restarts: u32,
-    /// What the member in it says, when it answers.
+    /// The status of the etcd member in this pod, if it answered.
     pub member: Option<Member>,
 }
 
-/// What one member says.
+/// The status reported by one etcd member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// The cluster's ID.
+    /// The etcd cluster ID.
     pub cluster: u64,
-    /// Its own ID.
+    /// The member ID.
     pub id: u64,
-    /// The leader's ID; 0 when it knows of none.
+    /// The leader's member ID; 0 if this member knows no leader.
     pub leader: u64,
-    /// Whether it is a learner.
+    /// Whether the member is a learner.
     pub learner: bool,
-    /// Index of the last log entry that it has applied.
+    /// The index of the last applied Raft log entry.
     pub applied: u64,
-    /// Revision of its store.
+    /// The current revision of the key-value store.
     pub revision: i64,
-    /// Size of its database's file, in bytes.
+    /// The size of the database file in bytes.
     pub database: i64,
-    /// Its version.
+    /// The etcd version.
     pub version: String,
-    /// The membership that it knows; learners do not tell.
+    /// The member list according to this member. Learners do not serve it.
     pub list: Option<List>,
 }
 
-/// A membership.
+/// An etcd member list, as returned by one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct List {
-    /// Whether a linearizable read on the same member came before it, so that it is not stale.
+    /// Whether a linearizable read on the same member preceded the request, so that the list is not stale.
     pub linearizable: bool,
-    /// The members, by ID.
+    /// The members, sorted by ID.
     pub members: Vec<Listed>,
 }
 
-/// One member of a membership.
+/// An entry in an etcd member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Listed {
-    /// Its ID.
     pub id: u64,
-    /// Its name; empty until it has started.
+    /// The member name; empty until the member has started.
     pub name: String,
-    /// Whether it is a learner.
+    /// Whether the member is a learner.
     pub learner: bool,
 }
 
 impl Pod {
-    /// The number at the end of its name.
+    /// Returns the StatefulSet ordinal at the end of the pod's name.
     #[must_use]
     pub fn ordinal(&self) -> Option<u32> {
         self.name.rsplit_once('-')?.1.parse().ok()
@@ -253,18 +243,18 @@ impl List {
 }
 
 impl Observation {
-    /// The members that answered, whoever runs them.
+    /// Returns the status of every member that answered, including external members.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.all_pods().filter_map(|pod| pod.member.as_ref())
     }
 
-    /// The pods of all members.
+    /// Returns the pods of both managed and external members.
     pub fn all_pods(&self) -> impl Iterator<Item = &Pod> {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether a member has made room for a backup, as the user wants: others vote by the time of this deed. Where
-    /// nobody told who does, this look tells.
+    /// Whether an in-place restore had already replaced `member` as a voter when the call `deed` was made. If the call
+    /// recorded no voters, uses those of this observation.
     #[must_use]
     pub fn made_room(&self, deed: &DestructiveCall, member: u64) -> bool {
         let told = || self.newest_list().map(|(_, list)| list.voters());
@@ -272,7 +262,7 @@ impl Observation {
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 
-    /// The membership as the member knows it that has applied most of the log, and how much.
+    /// Returns the highest applied index among the members that served a member list, together with that member's list.
     #[must_use]
     pub fn newest_list(&self) -> Option<(u64, &List)> {
         let lists =
@@ -283,7 +273,7 @@ impl Observation {
 
 #[cfg(test)]
 pub(crate) mod example {
-    //! Short notation for looks in tests.
+    //! Builders for observations in tests.
 
     use super::*;
 
@@ -324,7 +314,7 @@ pub(crate) mod example {
         Listed { name: String::new(), ..voter(id) }
     }
 
-    /// A look at second `at`: the membership, and which of its members run in pods.
+    /// Builds an observation at second `at` with the member list `list` and a pod for each ID in `running`.
     pub(crate) fn look(at: u64, applied: u64, list: &[Listed], running: &[u64]) -> Observation {
         let pods = running.iter().map(|id| {
             let mut pod = pod(id - 1, list);

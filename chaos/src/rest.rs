@@ -1,26 +1,23 @@
-//! What an operator may do while there is nothing to do.
+//! Limits on the API requests of an idle operator: no writes except to Leases, and a bounded request rate.
 //!
-//! Owns: the bounds.
-//! Always holds: writes are what counts; reading is bounded by a rate.
-//!
-//! Source: operators that write a status that differs each time wake themselves up for ever; on a
-//! shared API server that is everybody's problem (Kubernetes API conventions: controllers are
-//! level-driven, a reconcile without a difference writes nothing).
+//! Source: an operator that writes a different status each time triggers its own reconciles forever and loads a shared
+//! API server. By the Kubernetes API conventions, controllers are level-driven, and a reconcile that finds no
+//! difference writes nothing.
 
 use std::{collections::BTreeMap, time::Duration};
 
-/// Requests to the API server that are always fine in so much time: watches that are renewed.
+/// The API request rate allowed for an idle operator. Leaves room for renewing watches.
 const REQUESTS_PER_MINUTE: u64 = 60;
 
-/// Whether calls made while nothing changed are those of an operator at rest. Calls are counted by
-/// `VERB resource`.
+/// Checks that the API requests made over an idle period are within the limits. `kubernetes` counts requests by `VERB
+/// resource`.
 ///
 /// # Errors
-/// Says what was too much.
+/// Describes the limit that was exceeded.
 pub fn check(kubernetes: &BTreeMap<String, u64>, during: Duration) -> Result<(), String> {
     let writes = |call: &str| {
         let (verb, resource) = call.split_once(' ').unwrap_or_default();
-        // A lease says who leads; it has to be written again and again.
+        // Leader election has to renew its Lease continuously.
         !matches!(verb, "GET" | "WATCH") && resource != "leases"
     };
     let written: Vec<String> = kubernetes

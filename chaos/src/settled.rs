@@ -1,7 +1,4 @@
-//! Whether a cluster is where it should be.
-//!
-//! Owns: what "three members" means to somebody who does not trust the status.
-//! Always holds: every member is asked, and all of them have to agree.
+//! Checks that a cluster has converged to its spec. Queries every member instead of trusting the status.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +8,11 @@ use operator::quantity::thousandths;
 use crate::{Observation, observation::Resource};
 
 impl Observation {
-    /// Whether the cluster is exactly `count` voters, healthy, agreed on by every one of them, with
-    /// one leader, no learner and no pod besides, and the status says so.
+    /// Checks that the cluster has exactly `count` healthy voters that agree on the membership and the leader, has no
+    /// learners or extra pods, matches its spec, and has an up-to-date status.
     ///
     /// # Errors
-    /// Says what is still missing.
+    /// Describes the first unmet requirement.
     pub fn settled_at(&self, count: u32) -> Result<(), String> {
         let resource = self.resource.as_ref().ok_or("there is no EtcdCluster")?;
         self.members_agree(count)?;
@@ -25,7 +22,7 @@ impl Observation {
         }
         self.pods_are_as_wanted(resource)?;
         if resource.observed_generation != Some(resource.generation) {
-            return Err("the status is about an earlier spec".to_owned());
+            return Err("the status still describes an earlier spec".to_owned());
         }
         if resource.ready != count {
             return Err(format!("the status says {} ready", resource.ready));
@@ -33,7 +30,7 @@ impl Observation {
         Ok(())
     }
 
-    /// What the spec says of pods and volumes is true of each.
+    /// Checks that every pod has the memory limit and volume size from the spec, and that no PVC is being deleted.
     fn pods_are_as_wanted(&self, resource: &Resource) -> Result<(), String> {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "none".to_owned());
         for pod in &self.pods {
@@ -42,7 +39,7 @@ impl Observation {
                 return Err(format!("{} has a memory limit of {limit}", pod.name));
             }
             if pod.volume_going {
-                return Err(format!("the volume claim of {} was deleted", pod.name));
+                return Err(format!("the PVC of {} was deleted", pod.name));
             }
             let (size, wanted) = (&pod.volume_size, &resource.volume_size);
             if size.is_some() && !same_amount(size.as_deref(), wanted.as_deref()) {
@@ -53,11 +50,10 @@ impl Observation {
         Ok(())
     }
 
-    /// Whether `count` healthy voters agree on who belongs to the cluster, and on a leader, whatever
-    /// the status says.
+    /// Checks that `count` healthy voters agree on the membership and the leader. Ignores the status.
     ///
     /// # Errors
-    /// Says what is still missing.
+    /// Describes the first unmet requirement.
     pub fn members_agree(&self, count: u32) -> Result<(), String> {
         if self.pods.len() != count as usize {
             return Err(format!("there are {} pods", self.pods.len()));
@@ -81,9 +77,13 @@ impl Observation {
         for pod in &self.pods {
             let list = pod.member.as_ref().and_then(|member| member.list.as_ref());
             let list = list.filter(|list| list.linearizable);
-            let list = list.ok_or_else(|| format!("{} cannot tell the membership", pod.name))?;
+            let list =
+                list.ok_or_else(|| format!("{} returned no linearizable member list", pod.name))?;
             if list.ids() != ids || list.voters() != ids {
-                return Err(format!("{} lists other members than those that run", pod.name));
+                return Err(format!(
+                    "{} lists other members than those that are running",
+                    pod.name
+                ));
             }
         }
         if count == 0 {
@@ -99,8 +99,8 @@ impl Observation {
     }
 }
 
-/// Kubernetes writes `1024Mi` as `1Gi` where it knows the field for an amount, and keeps the text
-/// in a custom resource.
+/// Compares two quantities by value. Kubernetes normalizes `1024Mi` to `1Gi` in built-in resources, but not in custom
+/// resources.
 fn same_amount(one: Option<&str>, other: Option<&str>) -> bool {
     let amount = |text: Option<&str>| thousandths(&Quantity(text?.to_owned()));
     one == other || amount(one).is_some_and(|it| Some(it) == amount(other))
@@ -137,7 +137,9 @@ mod tests {
         assert!(say(|look| member(look).leader = 2).contains("do not agree on a leader"));
         assert!(say(|look| member(look).cluster = 8).contains("2 different clusters"));
         assert!(say(|look| member(look).learner = true).contains("is a learner"));
-        assert!(say(|look| list_of(look).linearizable = false).contains("cannot tell"));
+        assert!(
+            say(|look| list_of(look).linearizable = false).contains("no linearizable member list")
+        );
         assert!(
             say(|look| {
                 list_of(look).members.pop();

@@ -1,21 +1,19 @@
-//! A length of time as people write it: `500ms`, `60s`, `2m`, `1h`.
+//! Human-readable durations such as `500ms`, `60s`, `2m` and `1h`.
 //!
-//! Owns: the notation.
-//! Always holds: a span prints in the largest unit that divides it, and parses back to itself.
-//! Deliberately does not know: which clock it is measured on.
+//! A [`Span`] prints in the largest unit that divides it evenly, and parses back to the same value.
 
 use std::{fmt, str::FromStr, time::Duration};
 
-/// A length of time in whole milliseconds.
+/// A duration in whole milliseconds, from 1 ms to 24 h.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {
     millis: u64,
 }
 
-/// The longest span: a day. What takes longer is a mistake in the file.
+/// The maximum duration, one day. A longer one is assumed to be a mistake in the scenario file.
 const MAX_MILLIS: u64 = 24 * 3_600_000;
 
-/// How people write units besides.
+/// Alternative spellings accepted for each unit.
 const WORDS: [(&str, &[&str]); 5] = [
     ("d", &["day", "days"]),
     ("h", &["hr", "hrs", "hour", "hours"]),
@@ -27,20 +25,20 @@ const WORDS: [(&str, &[&str]); 5] = [
 /// Units, largest first, in milliseconds.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
-/// A unit that is read, and printed in hours.
+/// The day unit, which is parsed but printed as hours.
 const DAY: (&str, u64) = ("d", 24 * 3_600_000);
 
 impl Span {
     /// One second.
     pub const SECOND: Self = Self { millis: 1_000 };
 
-    /// A span of so many milliseconds; `None` for zero and for more than a day.
+    /// Creates a span from milliseconds. Returns `None` for zero or more than a day.
     #[must_use]
     pub fn from_millis(millis: u64) -> Option<Self> {
         (1..=MAX_MILLIS).contains(&millis).then_some(Self { millis })
     }
 
-    /// The span as the standard library has it.
+    /// Converts the span to a [`Duration`].
     #[must_use]
     pub fn duration(self) -> Duration {
         Duration::from_millis(self.millis)
@@ -75,7 +73,7 @@ impl FromStr for Span {
     }
 }
 
-/// A number with its unit in milliseconds, and what follows: `1m30s` has two.
+/// Parses the leading number and unit, such as `1m` in `1m30s`. Returns the milliseconds and the remaining text.
 fn first_part(text: &str) -> (Option<u64>, &str) {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, rest) = text.split_at(digits);
@@ -88,7 +86,7 @@ fn first_part(text: &str) -> (Option<u64>, &str) {
     (known.and_then(|(_, millis)| times(number, millis)), rest)
 }
 
-/// A decimal number of units, if that makes whole milliseconds.
+/// Multiplies a decimal `number` by `unit` milliseconds. Returns `None` unless the result is a whole number.
 fn times(number: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     let of = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit);

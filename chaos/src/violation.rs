@@ -1,7 +1,4 @@
-//! Something that must never happen, and did.
-//!
-//! Owns: the shape of that report.
-//! Always holds: it names the rule that was broken and the evidence.
+//! The report of a violated invariant.
 
 use std::{fmt, time::Duration};
 
@@ -9,19 +6,19 @@ use serde::Serialize;
 
 use crate::invariants::source;
 
-/// One broken rule.
+/// A violation of a safety invariant, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// Name of the rule.
+    /// The name of the violated invariant.
     pub invariant: &'static str,
-    /// When it was noticed, since the world began.
+    /// When the violation was detected, relative to the start of the run.
     #[serde(rename = "at_ms", serialize_with = "millis")]
     pub at: Duration,
-    /// What was seen.
+    /// A description of the observed facts that violate the invariant.
     pub evidence: String,
 }
 
-/// What happened: the rule says what did not.
+/// Prints only the evidence; see [`Violation::describe_invariant`] for the invariant.
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.evidence)
@@ -29,12 +26,12 @@ impl fmt::Display for Violation {
 }
 
 impl Violation {
-    /// The rule with its source, and when it was seen to be broken.
+    /// Formats the invariant's name, the time of the violation, and the invariant's source.
     #[must_use]
     pub fn rule(&self) -> String {
         let source = source(self.invariant).map(|source| format!("; {source}"));
         let at = self.at.as_secs_f64();
-        format!("{} (broken at {at:.1} s{})", self.invariant, source.unwrap_or_default())
+        format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
     }
 }
 

@@ -1,8 +1,6 @@
-//! The command line.
+//! The command-line interface: subcommands, options and help text.
 //!
-//! Owns: commands, options and their help.
-//! Always holds: each option that a reproduce line needs can be given by hand too.
-//! Deliberately does not know: how a command does its work.
+//! Invariant: every option that a reproduce command uses can also be passed by hand.
 
 mod any_operator;
 mod life;
@@ -21,20 +19,20 @@ pub use self::{
 };
 pub use crate::run::WorldKind;
 
-/// Takes scenario files through a world and says whether the operator did right.
+/// Runs test scenarios against an etcd operator, in simulation or on real clusters, and checks its behaviour.
 #[derive(Debug, Parser)]
 #[command(name = "scenarios", version = BUILD.as_str(), after_help = EXIT_CODES)]
 pub struct Cli {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: Command,
-    /// Whether reports have colours; `auto` heeds the terminal, NO_COLOR and FORCE_COLOR.
+    /// When to use colours; `auto` respects the terminal, NO_COLOR and FORCE_COLOR.
     #[arg(long, global = true, default_value = "auto", value_name = "WHEN")]
     pub color: ColorChoice,
 }
 
-/// The version, and the commit where whoever built this has named it: a seed is worth something with its build only.
-/// To ask git would build the program anew after each commit.
+/// The version, plus the commit if `BUILD_COMMIT` was set at build time. A seed only reproduces a run on the same
+/// build. Asking git instead would force a rebuild after every commit.
 pub static BUILD: LazyLock<String> = LazyLock::new(|| {
     let commit =
         option_env!("BUILD_COMMIT").filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
@@ -43,78 +41,78 @@ pub static BUILD: LazyLock<String> = LazyLock::new(|| {
 
 const EXIT_CODES: &str = "\
 Exit codes:
-   0  pass: all that was expected came true
-   1  safety: something happened that must never happen
-   2  liveness: something expected did not come true in time, or did not last
+   0  pass: all expectations were met
+   1  safety: an invariant was violated
+   2  liveness: an expectation was not met in time, or stopped being met
    3  crash: the operator, the world or the run itself ended unexpectedly
    4  nondeterminism: the same seed gave different runs
    5  undecided: nothing failed, but a check could not reach a decision
-  64  bad input: the command line or a scenario file cannot be understood, or names what is not there
+  64  bad input: the command line or a scenario file is invalid, or names something that is missing
 
 With RUST_LOG=info (or debug, or operator=debug) the operator's logs go to standard error.";
 
-/// A command.
+/// The subcommands of `scenarios`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Shows the scenarios that come with this program, or those in files.
+    /// Lists the built-in scenarios, or those in the given files.
     List(List),
     /// Runs scenarios.
     #[command(after_help = EXIT_CODES)]
     Run(Run),
-    /// Runs again what a reproduce line or a report says.
+    /// Reruns a scenario from a reproduce command or a report.
     #[command(after_help = EXIT_CODES)]
     Replay(Replay),
     /// Runs each seed in two processes and compares the traces.
     #[command(after_help = EXIT_CODES)]
     CheckDeterminism(CheckDeterminism),
-    /// Makes up scenarios from seeds, with faults, and runs them until one fails.
+    /// Generates scenarios with random faults from seeds, and runs them until one fails.
     #[command(after_help = EXIT_CODES)]
     Fuzz(Fuzz),
-    /// Holds a commit to the scenarios, to what was found before, and to new stories.
+    /// Runs the CI suite: built-in scenarios, saved failures, then fuzzing.
     #[command(after_help = EXIT_CODES)]
     Ci(Ci),
-    /// Joins the results of a campaign's shards into one report, with one entry per cause of failure.
+    /// Merges the results of a fuzzing campaign's shards into one report, with one entry per cause of failure.
     #[command(after_help = EXIT_CODES)]
     Merge(Merge),
-    /// Takes any operators through the same stories, and gives each a score card.
+    /// Runs the same scenarios against one or more operators, and prints a score card for each.
     Card(Card),
-    /// Has an operator make one cluster, and shows what its adapter reads of it.
+    /// Tests an adapter: creates one cluster and shows the values that the adapter reads from it.
     Adapter(TryAdapter),
-    /// Makes a failing scenario as small as it gets.
+    /// Shrinks a failing scenario to a minimal one that still fails.
     Shrink(Shrink),
-    /// Runs a scenario once for every place where a fault could hit it.
+    /// Runs a scenario once for every point at which a fault could be injected.
     #[command(after_help = EXIT_CODES)]
     Sweep(Sweep),
-    /// Shows the known-bad operators, or which of them are found and what it takes.
+    /// Lists the planted operator bugs, or checks that the harness detects them (mutation testing).
     Planted(Planted),
-    /// Lets one cluster live long, with faults, and reports every so often.
+    /// Runs a soak test: one long-lived cluster with faults and periodic reports.
     #[command(after_help = EXIT_CODES)]
     Soak(Soak),
-    /// Shows two long lives beside each other.
+    /// Compares the results of two soak runs side by side.
     Compare(Compare),
     /// Shows every sentence that a scenario file may contain.
     Language,
-    /// Prints what a shell needs to complete commands and options: source <(scenarios completion bash)
+    /// Prints a shell completion script: source <(scenarios completion bash)
     Completion {
-        /// The shell.
+        /// The shell to generate completions for.
         shell: clap_complete::Shell,
     },
     /// Writes a manual page for each command.
     Man {
-        /// Where to, such as ~/.local/share/man/man1.
+        /// The output directory, such as ~/.local/share/man/man1.
         folder: PathBuf,
     },
 }
 
-/// `list`.
+/// Options of `scenarios list`.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Files or names, such as 'tls-*'; all that come with this program when none is given.
+    /// Scenario files or names, such as 'tls-*'. Defaults to all built-in scenarios.
     pub scenarios: Vec<String>,
-    /// A line for each.
+    /// Print one line per scenario.
     #[arg(long, conflicts_with = "json")]
     pub short: bool,
-    /// The texts, as they were written.
+    /// Print the source text of each scenario.
     #[arg(long, conflicts_with_all = ["json", "short"])]
     pub text: bool,
     /// Print one JSON document.
@@ -122,37 +120,40 @@ pub struct List {
     pub json: bool,
 }
 
-/// `replay`.
+/// Options of `scenarios replay`.
 #[derive(Debug, Args)]
 pub struct Replay {
-    /// The line that a run printed, in quotes, or a file that holds it: output, a report, or the
-    /// scenario that a campaign has found.
+    /// The reproduce command that a run printed, in quotes, or a file that contains it: saved output, a report, or a
+    /// scenario found by fuzzing.
     #[arg(value_name = "LINE|FILE")]
     pub what: String,
     /// Print one JSON document instead of text.
     #[arg(long)]
     pub json: bool,
-    /// Write a page with a picture of the run as well.
+    /// Also write an HTML report with a timeline of the run.
     #[arg(long, value_name = "FILE", value_parser = report_path)]
     pub html: Option<PathBuf>,
 }
 
-/// `check-determinism`.
+/// Options of `scenarios check-determinism`.
 #[derive(Debug, Args)]
 pub struct CheckDeterminism {
     /// Name or path of the scenario.
     #[arg(default_value = "walk-1-3-5-3-1", value_name = "SCENARIO")]
     pub scenario: String,
-    /// How many seeds, from 1 on.
+    /// The number of seeds to check, starting at 1.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: u64,
 }
 
-/// Where the name of a report is forgotten, the first scenario would be taken for it, and written over.
+/// Parses a report path. Rejects `.scenario` files, because omitting the report's name would overwrite the first
+/// scenario argument.
 fn report_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("scenario")) {
-        return Err("that is a scenario, and would be written over: name the report first");
+        return Err(
+            "this is a scenario file and would be overwritten: give the report's path first",
+        );
     }
     Ok(path)
 }

@@ -1,17 +1,17 @@
-//! One resource is one etcd cluster.
+//! Invariant: all members of one EtcdCluster report the same etcd cluster ID.
 //!
-//! Statement: every member that runs for one resource is in the same etcd cluster, from the
-//! first answer to the last; a second cluster ID means that data was lost or forked. Where the user has had a
-//! backup take its place, there is one other after it, once; members of the earlier one may only be on their way out.
-//! Source: etcd answers "cluster ID mismatch" between such members; operators that started a
-//! member with `initial-cluster-state: new` a second time served two clusters behind one service.
+//! A second cluster ID means data loss or split brain. Each in-place restore allows one change of the ID; after it,
+//! only terminating pods may report the old one.
+//!
+//! Source: etcd answers "cluster ID mismatch" between such members. Operators that started a member with
+//! `initial-cluster-state: new` a second time served two clusters behind one Service.
 
 use std::collections::BTreeMap;
 
 use super::Invariant;
 use crate::Observation;
 
-/// Remembers the cluster ID of each resource, by UID.
+/// Checks that the etcd cluster ID of an EtcdCluster only changes through an in-place restore.
 #[derive(Default)]
 pub struct OneCluster {
     known: BTreeMap<String, Known>,
@@ -19,7 +19,7 @@ pub struct OneCluster {
 
 struct Known {
     cluster: u64,
-    /// Backups that have taken its place by then.
+    /// The number of in-place restores that had been requested when this ID was recorded.
     went_back: u32,
 }
 
@@ -29,7 +29,7 @@ impl Invariant for OneCluster {
     }
 
     fn source(&self) -> &'static str {
-        "etcd itself refuses such members: cluster ID mismatch"
+        "etcd rejects such members with a cluster ID mismatch"
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(rule.judge(&went_back(7, 0, false)), None);
         assert_eq!(rule.judge(&went_back(7, 1, false)), None, "not yet");
         assert_eq!(rule.judge(&went_back(8, 1, false)), None);
-        assert_eq!(rule.judge(&went_back(7, 1, true)), None, "on its way out");
+        assert_eq!(rule.judge(&went_back(7, 1, true)), None, "the pod is terminating");
         assert!(rule.judge(&went_back(7, 1, false)).is_some());
         assert!(rule.judge(&went_back(9, 1, false)).is_some());
         assert_eq!(rule.judge(&went_back(9, 2, false)), None);

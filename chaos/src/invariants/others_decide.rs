@@ -1,27 +1,29 @@
-//! Whoever was there before decides.
+//! Invariant: external members keep control of the etcd cluster that an EtcdCluster joins.
 //!
-//! Statement: members that the user runs himself leave only by his word, which names them. And where they were a cluster
-//! before any member of the EtcdCluster joined them, they are a majority by themselves until that word has named all.
-//! The user may withdraw the annotation: the members that were promoted under it keep their votes, and no further one gets one.
-//! Source: this project's promise: whatever becomes of members that joined, a cut, a deletion or a change of mind
-//! costs the cluster that they joined nothing.
+//! An external member is only removed if the `remove-members` annotation names it. If the external members formed a
+//! cluster before the EtcdCluster joined, they keep a majority of the votes until the annotation names all of them.
+//!
+//! The user may withdraw the annotation: members already promoted keep their votes, and no more are promoted.
+//!
+//! Source: this project's guarantee that partitioning or deleting the joined members, or abandoning the migration, does
+//! not harm the original cluster.
 
 use std::collections::BTreeSet;
 
 use super::Invariant;
 use crate::{Observation, destructive_call::Act};
 
-/// The annotation by which the user has them leave.
+/// Suffix of the annotation with which the user approves the removal of external members.
 const WORD: &str = "remove-members";
 
-/// Remembers whom the user runs, and who was there before.
+/// Checks that external members keep their majority and membership until the user approves their removal.
 #[derive(Default)]
 pub struct OthersDecide {
     others: BTreeSet<u64>,
     hosts: BTreeSet<u64>,
-    /// The voters that have been checked.
+    /// The voters that have already been checked.
     voters: BTreeSet<u64>,
-    /// Whether the annotation named all hosts when the membership was last seen, or at any time since.
+    /// Whether the annotation named all original voters when the membership was last seen, or at any time since.
     was_approved: bool,
 }
 
@@ -31,7 +33,7 @@ impl Invariant for OthersDecide {
     }
 
     fn source(&self) -> &'static str {
-        "this project's promise"
+        "a guarantee of this project"
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
@@ -45,9 +47,11 @@ impl Invariant for OthersDecide {
         let words: Vec<&String> = words.map(|(_, word)| word).collect();
         let is_named = |id: &u64| words.iter().any(|word| word.contains(&format!("{id:x}")));
         let removed = look.destructive_calls.iter().find_map(|deed| match &deed.act {
-            Act::RemovesMember(id) if self.others.contains(id) && !is_named(id) => {
-                Some(format!("{} removes {id:x}, which the user runs and has not named", deed.call))
-            }
+            Act::RemovesMember(id) if self.others.contains(id) && !is_named(id) => Some(format!(
+                "{} removes external member {id:x}, which the remove-members annotation \
+                     does not name",
+                deed.call
+            )),
             _ => None,
         });
         removed.or_else(|| self.judge_majority(look, is_named))
@@ -76,7 +80,7 @@ impl OthersDecide {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && hosts.len() <= voters.len() / 2).then(|| {
             format!(
-                "{} of {} voters were there before, and could not go on alone",
+                "only {} of {} voters belong to the original cluster, so it has lost its majority",
                 hosts.len(),
                 voters.len()
             )
@@ -92,7 +96,7 @@ mod tests {
         observation::example::{look, pod, voter},
     };
 
-    /// Members 1 to 3 are others, and the rest runs here.
+    /// Builds an observation of `count` voters, of which members 1 to 3 are external.
     fn seen(at: u64, count: u64) -> Observation {
         let list: Vec<_> = (1..=count).map(voter).collect();
         let mut look = look(at, 10 + at, &list, &[]);
@@ -139,7 +143,7 @@ mod tests {
             let calls = done(Act::RemovesMember(id), holdings(3, 2, &[4, 5])).destructive_calls;
             Observation { destructive_calls: calls, ..seen(2, 5) }
         };
-        assert!(rule.judge(&removes(2)).expect("a violation").contains("has not named"));
+        assert!(rule.judge(&removes(2)).expect("a violation").contains("does not name"));
         assert_eq!(rule.judge(&removes(5)), None);
         assert_eq!(rule.judge(&named(removes(2))), None);
     }

@@ -1,19 +1,18 @@
-//! No change of the voters puts quorum at risk.
+//! Invariant: after a change of the voters, a quorum of the new voters is alive.
 //!
-//! Statement: after a change of the voters, at least a quorum of the new voters is alive: they
-//! answered since the look that last told the voters, in the [`TAKES`] before that, or in the look
-//! after the one that saw the change. A look is not instant: members tell of somebody whose pod was
-//! made since the pods were listed. Nor is a change: who was alive when it was asked for may have died
-//! before it is made.
-//! A pod that Kubernetes holds ready has answered its kubelet, if not us. A member that started anew
-//! takes part in elections, and serves nobody before one is over. One that has ended since the last
-//! look was alive after it; Kubernetes may take another [`TAKES`] to say that it has. One that stands
-//! still for less than that, and goes on, was alive all the time. A learner that became a voter within
-//! [`TAKES`] of its start, or of its pod's making where Kubernetes does not know of a start yet, was alive in
-//! between: etcd promotes none that has not caught up (`isLearnerReady` in its `server.go`).
-//! Source: etcd documentation, "runtime reconfiguration": adding a voter to a cluster that cannot
-//! spare one loses quorum for good (etcd #3477); the same holds for removing a live member of a
-//! cluster with dead ones.
+//! Neither observations nor membership changes are atomic. A voter therefore counts as alive if it answered at any time
+//! from [`MEMBERSHIP_CHANGE_TIMEOUT`] before the previous member list until the observation after the change. It also
+//! counts as alive if:
+//!
+//! - its pod is ready, because it answered the kubelet's probe;
+//! - it has restarted, because it votes in elections but cannot serve until one is over;
+//! - it exited after the previous observation (Kubernetes may need another timeout period to report that);
+//! - it was frozen for less than the timeout and then resumed;
+//! - it was promoted within the timeout of its start, or of its pod's creation if no start is reported yet. etcd only
+//!   promotes learners that have caught up (`isLearnerReady` in `server.go`).
+//!
+//! Source: etcd documentation, "runtime reconfiguration": adding a voter to a cluster that cannot spare one loses
+//! quorum permanently (etcd #3477). So does removing a live member from a cluster with dead ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,47 +22,46 @@ use std::{
 use super::{Invariant, membership::Believed};
 use crate::{Observation, observation::Listed};
 
-/// Time that a change may take with a leader whose disk is slow, before its client gives up.
+/// How long a membership change may take on a leader with a slow disk before the client gives up.
 const TAKES: Duration = Duration::from_secs(3);
 
-/// Remembers the voters and who was alive.
+/// Checks that a quorum of the new voters is alive after every change of the voters.
 #[derive(Default)]
 pub struct QuorumIsKept {
     resource: String,
     believed: Believed,
     voters: BTreeSet<u64>,
-    /// When a look told them last.
+    /// When an observation last included the member list.
     told: Duration,
-    /// When each member answered last.
+    /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
-    /// Which member answered from each pod last, and in which of the pod's lives.
+    /// By pod name, the ID of the member that last answered and the container instance it ran in.
     lives: BTreeMap<String, (u64, Life)>,
-    /// Pods that ran at the last look, each with the life that it was in, and when it was first seen to
-    /// run in it.
+    /// The container instances that ran at the last observation, with the time each was first seen running.
     ran: BTreeMap<(String, Life), Duration>,
-    /// Pods that have not been seen to run yet, each with its UID and when it was first seen.
+    /// When each pod that has not run yet was first seen, by pod name and UID.
     fresh: BTreeMap<(String, String), Duration>,
-    /// Learners, as last listed.
+    /// The IDs of the learners in the latest member list.
     learners: BTreeSet<u64>,
-    /// IDs by name, as last listed: without quorum there is no list.
+    /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
-    /// Changes after which too few were alive, unless a later look finds them.
+    /// Voter changes with too few live voters so far. Later observations may still find enough.
     doubts: Vec<Change>,
 }
 
-/// A pod's UID, and how often it was restarted.
+/// Identifies one run of a pod's container: the pod's UID and its restart count.
 type Life = (String, u32);
 
 struct Change {
     seen: Duration,
-    /// Whether a look has followed.
+    /// Whether there has been another observation since the change was seen.
     followed: bool,
     from: BTreeSet<u64>,
     to: BTreeSet<u64>,
-    /// Pods that ran when it was seen, each with the life that it was in.
+    /// The pods that were running when the change was seen, with their container instances.
     ran: BTreeSet<(String, Life)>,
-    /// The new voters that were found alive, also by different looks: one that is to go next may
-    /// be gone when another has a leader again and answers.
+    /// The new voters seen alive, accumulated over observations: the next voter to be removed may be gone by the time
+    /// another one has a leader again and answers.
     alive: BTreeSet<u64>,
 }
 
@@ -139,7 +137,8 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// What is left of the doubts when these are alive, or have ended since the last look.
+    /// Rechecks the pending voter changes against a new observation, and returns a violation if one still lacks a live
+    /// quorum and cannot be given more time.
     fn settle(
         &mut self,
         now: Duration,
@@ -165,7 +164,7 @@ impl QuorumIsKept {
         found
     }
 
-    /// Learners that have started just now. Those of them that are voters by now had caught up.
+    /// Returns the learners that started recently. Any of them that was promoted must have caught up.
     fn caught_up(&self, now: Duration) -> BTreeSet<u64> {
         let ran = self.ran.iter().map(|((pod, _), at)| (pod, at));
         let young = ran.chain(self.fresh.iter().map(|((pod, _), at)| (pod, at)));
@@ -185,7 +184,7 @@ impl QuorumIsKept {
         self.fresh = fresh.collect();
     }
 
-    /// Members that are alive in the same life of their pod.
+    /// Returns the members in `alive` that still run in the container instance recorded in `ran`.
     fn went_on(&self, ran: &BTreeSet<(String, Life)>, alive: &BTreeSet<u64>) -> BTreeSet<u64> {
         let known = ran.iter().filter_map(|(pod, life)| {
             let (id, last) = self.lives.get(pod)?;
@@ -194,14 +193,14 @@ impl QuorumIsKept {
         known.filter(|id| alive.contains(id)).collect()
     }
 
-    /// Whether a new voter is silent in a pod that runs, by the word of Kubernetes.
+    /// Whether a new voter has not answered although Kubernetes reports its pod as running.
     fn may_have_ended(&self, change: &Change) -> bool {
         let ran = self.ran.keys().filter_map(|(pod, _)| self.names.get(pod));
         let mut silent = ran.filter(|id| !change.alive.contains(id));
         silent.any(|id| change.to.contains(id))
     }
 
-    /// Members that run in another life of their pod than the one in which they answered last.
+    /// Returns the members that do not answer and have restarted since they last did.
     fn started_anew(&mut self, look: &Observation) -> Vec<u64> {
         let mut anew = Vec::new();
         for pod in look.all_pods().filter(|pod| pod.running) {
@@ -217,7 +216,7 @@ impl QuorumIsKept {
         anew
     }
 
-    /// Members that ran at the last look, and do not any more.
+    /// Returns the members whose container has exited since the last observation.
     fn ended_since(&mut self, look: &Observation) -> BTreeSet<u64> {
         let running = look.all_pods().filter(|pod| pod.running);
         let running = running.map(|pod| (pod.name.clone(), (pod.uid.clone(), pod.restarts)));
@@ -271,7 +270,7 @@ mod tests {
         let shrunk = look(2, 11, &[voter(1), voter(3)], &[1]);
         assert_eq!(rule.judge(&shrunk), None);
         assert!(rule.judge(&shrunk).is_some());
-        assert_eq!(rule.judge(&shrunk), None, "it is told once");
+        assert_eq!(rule.judge(&shrunk), None, "the violation is reported once");
     }
 
     #[test]
@@ -341,7 +340,7 @@ mod tests {
             after.pods[1].ready = false;
             after.pods[1].running = ran;
             assert_eq!(rule.judge(&after), None);
-            // Kubernetes learns of its end.
+            // Kubernetes reports that the container exited.
             after.pods[1].running = false;
             rule.judge(&after).or_else(|| rule.judge(&after))
         };
@@ -349,7 +348,7 @@ mod tests {
         assert!(grown(false).is_some(), "it never ran");
     }
 
-    /// A learner that never answers is promoted after so many seconds.
+    /// Runs the check on a learner that never answers and is promoted after `after` seconds.
     fn promoted(after: u64, runs: bool) -> Option<String> {
         let mut rule = QuorumIsKept::default();
         let silent = |at, list: &[Listed]| {
@@ -369,7 +368,7 @@ mod tests {
     #[test]
     fn a_learner_that_was_promoted_soon_after_its_start_had_caught_up() {
         assert_eq!(promoted(2, true), None);
-        assert!(promoted(9, true).is_some(), "it was silent all the time");
+        assert!(promoted(9, true).is_some(), "it never answered");
     }
 
     #[test]

@@ -1,27 +1,26 @@
-//! The status never claims more than the truth.
+//! Invariant: the status never reports more ready members than there are running pods.
 //!
-//! Statement: the number of ready members in the status does not exceed the number of pods that
-//! run; after a pod stops, the status says so within [`GRACE`], also while other members are silent.
-//! Source: the Go operator took READY from the StatefulSet's replicas and showed members that did
-//! not exist; a status cannot change in the same instant as a pod, hence the grace. An operator that is kept
-//! from its work cannot change it either.
+//! After a pod stops, the status must reflect it within [`STATUS_GRACE_PERIOD`], even while other members do not
+//! answer. The check is suspended while a fault keeps the operator from working.
+//!
+//! Source: the Go operator took READY from the StatefulSet's replicas and showed members that did not exist.
 
 use std::time::Duration;
 
 use super::{Invariant, Spell};
 use crate::{Observation, observation::Pod};
 
-/// Time that a status may lag behind a pod that stopped.
+/// How long the status may keep counting a stopped pod as ready.
 pub const GRACE: Duration = Duration::from_secs(3);
 
-/// Remembers since when the status claims too much.
+/// Checks that the ready count in the status does not exceed the number of running pods.
 #[derive(Default)]
 pub struct ReadyIsTrue {
     claim: Spell,
 }
 
 impl ReadyIsTrue {
-    /// The longest time for which the status has claimed too much, allowed or not.
+    /// Returns the longest period for which the ready count was too high, even if within the grace period.
     #[must_use]
     pub fn longest(&self) -> Duration {
         self.claim.longest
@@ -38,7 +37,7 @@ impl Invariant for ReadyIsTrue {
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
-        // A kubelet that hangs has not told of a container that runs; its member answers all the same.
+        // A hung kubelet does not report a running container, but the member in it still answers.
         let runs = |pod: &&Pod| pod.running || pod.member.is_some();
         let running = look.pods.iter().filter(runs).count() as u32;
         let Some(ready) = look
@@ -51,7 +50,9 @@ impl Invariant for ReadyIsTrue {
             return None;
         };
         let lasted = self.claim.outlasts(GRACE, look.at)?;
-        Some(format!("the status said {ready} ready {lasted} while {running} pods ran"))
+        Some(format!(
+            "the status reported {ready} ready members {lasted} while {running} pods were running"
+        ))
     }
 }
 
@@ -74,8 +75,8 @@ mod tests {
         assert_eq!(rule.judge(&claims(1, 3)), None);
         assert_eq!(rule.judge(&claims(4, 3)), None);
         let evidence = rule.judge(&claims(5, 3)).expect("a violation");
-        let expected = "the status said 3 ready for 4.0 s (from 1.0 s to 5.0 s, 3 s are allowed) while \
-                        1 pods ran";
+        let expected = "the status reported 3 ready members for 4.0 s (from 1.0 s to 5.0 s, 3 s are \
+             allowed) while 1 pods were running";
         assert_eq!(evidence, expected);
     }
 

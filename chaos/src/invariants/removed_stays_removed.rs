@@ -1,9 +1,10 @@
-//! Removed members stay removed.
+//! Invariant: a removed member ID never reappears in the membership.
 //!
-//! Statement: an ID that was in the membership and left it is never in a later membership again. Nor are clients led
-//! for longer than [`BOUND`] to a member of that ID that leads a cluster of its own.
-//! Source: etcd documentation, "runtime reconfiguration": a removed ID is removed for ever; zombie
-//! members after an upgrade (etcd #20967) broke exactly this.
+//! A removed member that leads its own cluster must also not receive client traffic for longer than
+//! [`SPLIT_BRAIN_GRACE_PERIOD`].
+//!
+//! Source: etcd documentation, "runtime reconfiguration": an ID is removed permanently. Zombie members after an upgrade
+//! (etcd #20967) violated this.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,14 +14,14 @@ use std::{
 use super::{Invariant, Spell, membership::Believed};
 use crate::{Observation, destructive_call::Act, observation::Pod};
 
-/// Time that an operator has to end such a member: a kubelet starts it, and asks nobody.
+/// How long the operator has to stop a removed member that the kubelet restarted and that leads its own cluster.
 pub const BOUND: Duration = Duration::from_secs(20);
 
-/// Remembers, by cluster ID, how far the log was and who was a member then.
+/// Checks that a removed member neither rejoins the membership nor keeps serving clients.
 #[derive(Default)]
 pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, Known>,
-    /// Since when one that was removed serves by itself.
+    /// Tracks how long a removed member has been serving its own cluster.
     alone: Spell,
     /// When a quorum recovery began that has not added a member yet.
     recovering_since: Option<Duration>,
@@ -67,7 +68,7 @@ impl RemovedStaysRemoved {
             return None;
         };
         let lasted = self.alone.outlasts(BOUND, look.at)?;
-        Some(format!("{} was removed, and served a cluster of its own {lasted}", pod.name))
+        Some(format!("{} was removed, but served its own cluster {lasted}", pod.name))
     }
 
     fn is_listed_again(&mut self, look: &Observation) -> Option<String> {
@@ -75,11 +76,12 @@ impl RemovedStaysRemoved {
         let known = self.clusters.entry(cluster).or_default();
         let now = known.believed.next(look)?.ids();
         if now.len() == 1 && now.is_subset(&known.removed) {
-            // That is not the membership, but the word of one who serves alone.
+            // This list comes from a removed member that serves its own cluster, so it is not the real membership.
             return None;
         }
         if known.members.len() == 1 && now.len() > 1 {
-            // A recovery whose only member is destroyed has removed no member for good: the old ones have the best data left.
+            // If the survivor of a quorum recovery is destroyed, the old members have the best remaining data and may
+            // return.
             let was_damaged =
                 self.recovering_since.take().is_some_and(|it| look.destroyed >= Some(it));
             if was_damaged && !look.members().any(|it| known.members.contains(&it.id)) {
@@ -123,8 +125,8 @@ mod tests {
         assert_eq!(rule.judge(&beside(2)), None);
         assert_eq!(rule.judge(&beside(22)), None);
         let evidence = rule.judge(&beside(23)).expect("a violation");
-        assert!(evidence.starts_with("demo-0 was removed, and served a cluster of its own for 21"));
-        assert_eq!(rule.judge(&beside(24)), None, "it is told once");
+        assert!(evidence.starts_with("demo-0 was removed, but served its own cluster for 21"));
+        assert_eq!(rule.judge(&beside(24)), None, "the violation is reported once");
     }
 
     #[test]

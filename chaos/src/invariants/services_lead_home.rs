@@ -1,14 +1,14 @@
-//! A Service of the user's own leads to the members of the cluster, and to nobody else.
+//! Invariant: a user-defined Service routes only to members of the cluster.
 //!
-//! Statement: no other pod of the operator's ever wears, while it is ready, the label by which a user's Service finds
-//! the members.
-//! Source: Kubernetes documentation, "Service": the pods that it targets are those that its selector matches, whoever
-//! made them. What clients write into a cluster that is there for a drill is acknowledged, and gone with it.
+//! No other ready pod created by the operator has the label that such a Service selects. Otherwise clients could write
+//! to a drill's temporary cluster, and the acknowledged writes would be deleted with it.
+//!
+//! Source: Kubernetes documentation, "Service": it targets every pod that matches its selector.
 
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct};
 
-/// Has no memory: each look tells who is reached.
+/// Checks that a user-defined Service selects only member pods.
 pub struct ServicesLeadHome;
 
 impl Invariant for ServicesLeadHome {
@@ -23,7 +23,7 @@ impl Invariant for ServicesLeadHome {
     fn judge(&mut self, look: &Observation) -> Option<String> {
         look.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::Stray(pod) => Some(format!(
-                "clients reach pod {pod}, which is no member, through a Service of the user's own"
+                "a user-defined Service routes clients to pod {pod}, which is not a member"
             )),
             _ => None,
         })

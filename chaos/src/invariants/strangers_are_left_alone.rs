@@ -1,15 +1,15 @@
-//! What is not ours is never written, adopted or deleted.
+//! Invariant: the operator never modifies, adopts or deletes an object that belongs to no EtcdCluster.
 //!
-//! Statement: an object that is there and belongs to no EtcdCluster is touched by no call of the
-//! operator, whatever its name: it keeps its content, and since it gets no owner of ours, it is there
-//! after the cluster is deleted.
-//! Source: Kubernetes documentation, "Owners and Dependents" and "Garbage Collection": who has an owner
-//! goes with it; a forced apply takes fields from whoever had them, and says nothing.
+//! Whatever its name, such an object keeps its content, gets no owner reference, and survives the deletion of the
+//! cluster.
+//!
+//! Source: Kubernetes documentation, "Owners and Dependents" and "Garbage Collection": an object is deleted with its
+//! owner, and a forced apply silently takes fields from other managers.
 
 use super::Invariant;
 use crate::{Observation, destructive_call::Act};
 
-/// Judges each deed by itself.
+/// Checks that the operator does not write to or delete objects that belong to no EtcdCluster.
 pub struct StrangersAreLeftAlone;
 
 impl Invariant for StrangersAreLeftAlone {

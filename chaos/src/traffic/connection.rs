@@ -1,7 +1,4 @@
-//! One client's connection.
-//!
-//! Owns: the deadline of each operation, and when to give a connection up.
-//! Always holds: after a failure the next operation starts on a new connection.
+//! A client's etcd connection, with a timeout on every request. It reconnects after any failure.
 
 use std::time::Duration;
 
@@ -10,20 +7,20 @@ use tokio::time::timeout;
 
 use super::Door;
 
-/// Time allowed for one operation. Longer than an election takes, shorter than etcd's own 7 s.
+/// The timeout of one operation. Longer than an election, shorter than etcd's own 7 s request timeout.
 pub const DEADLINE: Duration = Duration::from_secs(3);
 
-/// Time between a failure and the next attempt.
+/// The delay between a failure and the next attempt.
 pub const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
 
-/// A connection that is opened when it is needed.
+/// An etcd client connection that is opened on demand.
 pub struct Connection {
     owner: u32,
     client: Option<Client>,
 }
 
 impl Connection {
-    /// No connection yet.
+    /// Creates an unopened connection for client number `owner`.
     #[must_use]
     pub fn new(owner: u32) -> Self {
         Self { owner, client: None }
@@ -42,11 +39,11 @@ impl Connection {
         Ok(())
     }
 
-    /// Asks one thing.
+    /// Sends one request, connecting first if necessary.
     ///
     /// # Errors
-    /// When there is no connection, no answer in time, or the answer is an error. Then the
-    /// connection is given up; what was asked may have happened all the same.
+    /// Fails if connecting fails, the request times out, or etcd returns an error. The connection is then dropped. The
+    /// request may still have taken effect.
     pub async fn ask<T>(
         &mut self,
         door: &dyn Door,
@@ -57,7 +54,7 @@ impl Connection {
             return Err(late("the connection did not open"));
         };
         let answer = timeout(DEADLINE, question(&mut client)).await;
-        let answer = answer.map_err(|_| late("no answer came"))??;
+        let answer = answer.map_err(|_| late("no response arrived"))??;
         self.client = Some(client);
         Ok(answer)
     }

@@ -34,13 +34,13 @@ const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 /// etcd's error message for a lease that does not exist.
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
-/// The time between two rounds: one request per two single-writer puts, and at most one round in
-/// each `rates.per`, which keeps the cost low. `None` for traffic without writes.
+/// Returns the interval between rounds of competing requests, or `None` for traffic without writes. To keep the cost
+/// low, there is one request per two single-writer puts and at most one round per `rates.per`.
 pub(super) fn round_interval(rates: Rates) -> Option<Duration> {
     Some((rates.per * 2 * CONTENDERS).checked_div(rates.puts)?.max(rates.per))
 }
 
-/// One competing client.
+/// A client that competes with other clients for the shared keys.
 pub(super) struct Contender {
     pub(super) connection: Connection,
     pub(super) mix: RequestMix,
@@ -70,7 +70,7 @@ impl Contender {
         }
     }
 
-    /// A client that was held up skips rounds, so that it stays in step with the others.
+    /// Returns the start of the next round. A delayed client skips rounds to stay in step with the other clients.
     fn next_round(&self) -> Instant {
         let now = Instant::now();
         let interval = self.interval / self.factor.load(Relaxed);
@@ -101,7 +101,7 @@ impl Contender {
     }
 }
 
-/// Every request that can return the previous value does, so each write is also checked as a read.
+/// Sends `request` for `key`. Asks for the previous value where possible, so that writes are also checked as reads.
 async fn send(client: &mut Client, key: String, request: Request) -> Result<Response, Error> {
     Ok(match request {
         Request::Get => {

@@ -8,12 +8,12 @@ impl Dice {
         Self(seed)
     }
 
-    /// Makes later rolls depend on `input`.
+    /// Mixes `input` into the state, so that later random numbers depend on it.
     pub(super) fn mix(&mut self, input: u64) {
         self.0 = self.roll(u64::MAX) ^ input;
     }
 
-    /// A number below `sides`.
+    /// Returns a pseudo-random number in `0..sides`.
     pub(crate) fn roll(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,11 +1,10 @@
-//! Clients that write and read known keys all the while.
+//! Background etcd clients that write and read known keys and record the history.
 //!
-//! Owns: pace, the share of keys, deadlines, reconnecting, and recording the history.
-//! Always holds: each numbered key has one writer, which waits for the end of one write before the
-//! next; every value is unique; a write without an answer is recorded as unknown.
-//! Deliberately does not know: the way to the cluster; it goes through a [`Door`].
+//! Clients connect through a [`Connector`]. Three additional clients compete for two shared keys with transactions,
+//! deletes and leases.
 //!
-//! Three more clients compete for two shared keys with transactions, deletes and leases.
+//! Invariants: each numbered key has one writer, with one write in flight at a time. Every value is unique. A write
+//! without a response is recorded as unknown.
 
 mod connection;
 mod contender;
@@ -40,33 +39,32 @@ use self::{
 };
 use crate::history::{History, Put, Read};
 
-/// The way to the cluster that a client takes.
+/// Opens client connections to the etcd cluster under test.
 pub trait Door: Send + Sync {
-    /// Opens a new connection. `client` tells callers apart, so that they may spread.
+    /// Opens a new connection. `client` identifies the caller, so that clients can be spread across members.
     fn open(&self, client: u32) -> BoxFuture<Result<Client, String>>;
 }
 
-/// How much traffic.
+/// The request rates and key count of the client traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rates {
-    /// Writes in each such time, all writers together.
+    /// Writes per `per` interval, summed over all writers.
     pub puts: u32,
-    /// Reads in each such time, all readers together.
+    /// Reads per `per` interval, summed over all readers.
     pub reads: u32,
-    /// A second, unless there is little traffic.
+    /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
     /// Number of keys.
     pub keys: u32,
-    /// Clients that start again on the same store get another number, and with it other keys: what
-    /// was written before is not in their history.
+    /// Selects the key prefix. Traffic that restarts on the same data uses a new number, because its history lacks the
+    /// earlier writes.
     pub history: u32,
 }
 
-/// Writers, and as many readers. Each has its own connection, so a stuck one does not hold the
-/// others up.
+/// The number of writers, and also of readers. Each has its own connection, so a stuck one does not block the rest.
 const CLIENTS: u32 = 4;
 
-/// Running clients. Dropping it does not stop them; [`Traffic::stop`] does.
+/// A handle to the running clients. Dropping it does not stop them; [`Traffic::stop`] does.
 pub struct Traffic {
     stop: watch::Sender<bool>,
     ended: mpsc::Receiver<()>,
@@ -76,7 +74,7 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Starts the clients; `spawn` puts each of them on a host of its own choice.
+    /// Starts the clients. `spawn` chooses the host that each one runs on.
     pub fn start(
         rates: Rates,
         door: &Arc<dyn Door>,
@@ -149,25 +147,26 @@ impl Traffic {
         *self.removals.lock() = removals;
     }
 
-    /// Has clients go at so many times their rate from their next operation on, as far as answers come that fast.
+    /// Multiplies the configured request rate by `factor` from each client's next operation on. Response times still
+    /// limit the rate.
     pub fn multiply(&self, factor: u32) {
         self.factor.store(factor.max(1), Relaxed);
     }
 
-    /// Lets each client finish what it is doing, and waits for that.
+    /// Stops the clients and waits for their in-flight operations to finish.
     pub async fn stop(&mut self) {
-        // A send fails when no client is left, which is what is wanted.
+        // Sending only fails if all clients have already stopped.
         let _ = self.stop.send(true);
         while self.ended.recv().await.is_some() {}
     }
 
-    /// The history so far.
+    /// Locks and returns the history recorded so far.
     pub fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock()
     }
 }
 
-/// What the keys of clients with this history begin with, and no others.
+/// Returns the key prefix that is unique to the traffic with this history number.
 #[must_use]
 pub fn keys_begin_with(history: u32) -> String {
     match history {
@@ -176,7 +175,7 @@ pub fn keys_begin_with(history: u32) -> String {
     }
 }
 
-/// Time between two operations of one client out of `clients` that share `rate` operations in each `per`.
+/// Returns the interval between operations of client `index`, when `clients` share `rate` operations every `per`.
 fn period(rate: u32, per: Duration, clients: u32, index: u32) -> Option<Duration> {
     let share = rate / clients + u32::from(index < rate % clients);
     (share > 0).then(|| per / share)
@@ -221,12 +220,12 @@ impl Worker {
             } else {
                 next = Instant::now() + PAUSE_AFTER_FAILURE;
             }
-            // After a stall the pace goes on from now: there is no burst to catch up.
+            // After a stall, resume the normal pace without a burst to catch up.
             next = (next + self.period / self.factor.load(Relaxed)).max(Instant::now());
         }
     }
 
-    /// A writer's keys are those that leave its own remainder.
+    /// Returns the key to write in this turn. A writer owns the keys whose number modulo `clients` equals its index.
     fn key(&self, turn: u32) -> String {
         let own = (self.keys - self.index).div_ceil(self.clients).max(1);
         self.name(self.index + self.clients * (turn % own))

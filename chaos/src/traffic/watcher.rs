@@ -1,9 +1,7 @@
-//! A client that stays, and wants to hear of every write.
+//! A long-lived client that watches all keys and records every write it receives.
 //!
-//! Owns: watching all keys from the last revision that it has heard of, over as many connections as that takes.
-//! Always holds: where etcd says that it has missed something, it reads everything anew and goes on from there, as the
-//! caches of Kubernetes' controllers do. Nothing else makes it go back.
-//! Deliberately does not know: what was written; see [`heard`](crate::history::heard).
+//! It reconnects and resumes from the last revision it received. Only if that revision was compacted does it restart
+//! from the current revision, as Kubernetes informers do. The [`history`](crate::history) module checks the result.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -17,29 +15,29 @@ use tokio::{
 
 use super::Door;
 
-/// A member that has lost the others tells nothing: after so long in silence, another connection is asked.
+/// How long to wait for a response before reconnecting. A partitioned member sends no watch events.
 const IN_SILENCE: Duration = Duration::from_secs(10);
 
-/// Between a connection that has ended and the next.
+/// The delay before reconnecting after a watch ends.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What such a client was told.
+/// The writes that a [`Watcher`] has received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Heard {
-    /// When it had read everything last, if it has: from then on it listens.
+    /// When the watcher last started from the current revision. It must receive every write after this time.
     pub since: Option<Duration>,
-    /// Keys with the values that were written to them.
+    /// The key-value pairs of all received put events.
     pub values: BTreeSet<(String, String)>,
 }
 
-/// A client that watches. It ends when this is dropped.
+/// A handle to a client that watches all keys. Dropping it stops the client.
 pub struct Watcher {
     _stop: watch::Sender<()>,
     heard: Arc<Mutex<Heard>>,
 }
 
 impl Watcher {
-    /// Starts the client; `spawn` puts it on a host.
+    /// Starts the watching client. `spawn` chooses the host that it runs on.
     pub fn start(door: Arc<dyn Door>, clock: Clock, spawn: impl FnOnce(BoxFuture<()>)) -> Self {
         let (stop, mut stopped) = watch::channel(());
         let heard = Arc::default();
@@ -47,7 +45,7 @@ impl Watcher {
         spawn(Box::pin(async move {
             tokio::select! {
                 biased;
-                // Nobody sends: the sender is gone.
+                // Nothing is ever sent, so this only completes when the sender is dropped.
                 _ = stopped.changed() => {}
                 () = listener.run() => {}
             }
@@ -55,7 +53,7 @@ impl Watcher {
         Self { _stop: stop, heard }
     }
 
-    /// What it was told so far.
+    /// Locks and returns the writes received so far.
     pub fn heard(&self) -> MutexGuard<'_, Heard> {
         self.heard.lock()
     }
@@ -71,7 +69,7 @@ impl Listener {
     async fn run(self) {
         let mut next = None;
         loop {
-            // Whatever ends a connection, the next one goes on where it was.
+            // After any error, the next connection resumes from the same revision.
             let _ = self.listen(&mut next).await;
             sleep(PAUSE).await;
         }
@@ -111,7 +109,7 @@ impl Listener {
         }
     }
 
-    /// Gives the revision that everything was read at.
+    /// Returns the current revision, read with a range request over all keys, and records the time.
     async fn read_all(&self, client: &mut Client) -> Result<i64, Error> {
         let all = GetOptions::new().with_from_key().with_count_only();
         let answer = timeout(IN_SILENCE, client.get([0u8], Some(all))).await;
@@ -122,5 +120,5 @@ impl Listener {
 }
 
 fn silent() -> Error {
-    Error::EndpointError("nothing was heard".to_owned())
+    Error::EndpointError("timed out waiting for a response".to_owned())
 }

@@ -1,6 +1,6 @@
-//! The CustomResourceDefinitions that an adapter wants installed.
+//! Loads the CRDs that an adapter lists under `install`.
 //!
-//! Always holds: other documents in their files are passed over, so a whole manifest of a release can be named.
+//! Other documents in those files are ignored, so an adapter can name a complete release manifest.
 
 use std::{
     fs,
@@ -13,10 +13,11 @@ use super::{Adapter, AdapterFailed};
 use crate::text;
 
 impl Adapter {
-    /// Reads them from beside the adapter, from the checkout that the operator's program is in, or from here.
+    /// Loads the adapter's CRDs. Each path is looked up in the adapter's directory, then in the ancestors of the
+    /// operator binary `program`, then in the current directory.
     ///
     /// # Errors
-    /// When a path leads to none.
+    /// Fails if a path is missing, cannot be parsed, or contains no CRD.
     pub fn definitions(&self, program: &Path) -> Result<Vec<Value>, AdapterFailed> {
         let mut all = Vec::new();
         for named in &self.install {
@@ -29,7 +30,7 @@ impl Adapter {
                 all.extend(read(&path).map_err(|why| AdapterFailed::Wrong { path, why })?);
             }
             if all.len() == before {
-                let why = "there is no CustomResourceDefinition in it".to_owned();
+                let why = "it contains no CustomResourceDefinition".to_owned();
                 return Err(AdapterFailed::Wrong { path, why });
             }
         }
@@ -37,7 +38,7 @@ impl Adapter {
     }
 }
 
-/// What `kubectl apply -f` reads.
+/// Returns the files that `kubectl apply -f` would read for `path`.
 fn files(path: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(path) else {
         return vec![path.to_owned()];

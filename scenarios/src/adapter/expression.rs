@@ -1,7 +1,7 @@
-//! What is read, in CEL as Kubernetes' validation rules have it.
+//! CEL expressions that read values from an operator's resources, in the dialect of Kubernetes validation rules.
 //!
-//! Owns: evaluation, and what came of it last, for whoever writes an adapter.
-//! Always holds: an expression that cannot be evaluated means "not said yet".
+//! An expression that fails to evaluate means that the value is not reported yet. The last result is kept to help
+//! adapter authors debug.
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The parser calls itself for each bracket and sign.
+/// The maximum length of an expression. The CEL parser recurses for every bracket and operator.
 const LONGEST: usize = 500;
 
 static FUNCTIONS: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());
@@ -25,12 +25,12 @@ pub struct Expression {
     reading: Mutex<Reading>,
 }
 
-/// What an expression has given so far.
+/// A summary of an expression's results so far, for debugging an adapter.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
-    /// The last value, or why there was none.
+    /// The most recent value or evaluation error.
     pub last: Option<Result<String, String>>,
-    /// Whether it ever gave more than `false`, 0 or an empty text.
+    /// Whether the expression ever returned something other than `false`, 0 or an empty string.
     pub has_said: bool,
 }
 
@@ -39,17 +39,17 @@ impl TryFrom<String> for Expression {
 
     fn try_from(text: String) -> Result<Self, String> {
         if text.len() > LONGEST {
-            return Err(format!("an expression may have {LONGEST} characters at most"));
+            return Err(format!("an expression may have at most {LONGEST} characters"));
         }
-        let program = Program::compile(&text).map_err(|why| format!("this is no CEL: {why}"))?;
+        let program = Program::compile(&text).map_err(|why| format!("invalid CEL: {why}"))?;
         Ok(Self { program, reading: Mutex::default() })
     }
 }
 
 impl Expression {
-    /// Of a cluster's object.
+    /// Evaluates the expression on a cluster resource as an integer.
     pub fn number(&self, object: &Value) -> Option<i64> {
-        self.evaluate(&[("object", object)], "a whole number", |value| match value {
+        self.evaluate(&[("object", object)], "an integer", |value| match value {
             Cel::Int(number) => Some(*number),
             Cel::UInt(number) => i64::try_from(*number).ok(),
             _ => None,
@@ -59,14 +59,14 @@ impl Expression {
     pub fn text(&self, object: &Value) -> Option<String> {
         let text =
             |value: &Cel| if let Cel::String(it) = value { Some(it.to_string()) } else { None };
-        self.evaluate(&[("object", object)], "a text", text)
+        self.evaluate(&[("object", object)], "a string", text)
     }
 
     pub fn holds(&self, object: &Value) -> Option<bool> {
         self.truth(&[("object", object)])
     }
 
-    /// Whether a pod belongs to the cluster of this name.
+    /// Whether `pod` belongs to the cluster called `name`.
     pub fn selects(&self, pod: &Value, name: &str) -> bool {
         self.truth(&[("pod", pod), ("name", &name.into())]) == Some(true)
     }
@@ -103,8 +103,9 @@ impl Expression {
     }
 }
 
-/// The library's own conversion makes positive numbers unsigned, and CEL does not add 1 to those.
-#[expect(clippy::disallowed_types, reason = "the maps of CEL; adapters are read in real time")]
+/// Converts JSON to a CEL value. The library's conversion makes positive numbers unsigned, and CEL cannot add 1 to
+/// those.
+#[expect(clippy::disallowed_types, reason = "CEL maps require it; adapters only run in real time")]
 fn in_cel(value: &Value) -> Cel {
     match value {
         Value::Null => Cel::Null,

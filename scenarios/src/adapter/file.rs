@@ -1,11 +1,11 @@
-//! From a name or a path to an adapter that makes sense.
+//! Loads and validates an adapter, given its path or built-in name.
 
 use std::path::{Path, PathBuf};
 
 use super::{Adapter, Change, template::placeholders};
 use crate::text::{self, NotText};
 
-/// Those that come with this program.
+/// The names and contents of the built-in adapters.
 const BUILT_IN: [(&str, &str); 4] = [
     ("ours", include_str!("../../adapters/ours.yaml")),
     ("etcd-io", include_str!("../../adapters/etcd-io.yaml")),
@@ -16,25 +16,25 @@ const BUILT_IN: [(&str, &str); 4] = [
 #[derive(Debug, thiserror::Error)]
 pub enum AdapterFailed {
     #[error(
-        "read the adapter {path}: {source}; name a file, or one of {}",
+        "read the adapter {path}: {source}; pass a file or one of {}",
         BUILT_IN.map(|(name, _)| name).join(", ")
     )]
     Unreadable { path: PathBuf, source: NotText },
-    #[error("understand {path}: {why}")]
+    #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
-        "find {0}, which the adapter wants to install: it is not beside the adapter, in a folder \
-         above the operator's program, or in this one; check the path in --operator, or \
-         run from the operator's checkout"
+        "find {0}, which the adapter lists under `install`: it is not in the adapter's \
+         directory, a parent directory of the operator binary, or the current directory; check \
+         the path in --operator, or run from the operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }
 
 impl Adapter {
-    /// The one in this file, or else the one of this name that comes with the program.
+    /// Loads the adapter file at `path`, or the built-in adapter of that name if there is no such file.
     ///
     /// # Errors
-    /// When there is none, or it has a mistake.
+    /// Fails if the adapter does not exist or is invalid.
     pub fn find(path: &Path) -> Result<Self, AdapterFailed> {
         let built_in = BUILT_IN.iter().find(|(name, _)| path == Path::new(name) && !path.is_file());
         let (text, folder) = match built_in {
@@ -52,10 +52,10 @@ impl Adapter {
         let all = serde_saphyr::from_multiple(&text::lines_for_shell(text)).map_err(|error| {
             let why = error.to_string();
             let is_in_braces = why.contains("expected ','") && why.contains("${");
-            if is_in_braces { why + "\nbetween braces, put a placeholder in quotes" } else { why }
+            if is_in_braces { why + "\ninside braces, put placeholders in quotes" } else { why }
         })?;
         let [adapter]: [Self; 1] =
-            all.try_into().map_err(|_| "it has to be one document of YAML")?;
+            all.try_into().map_err(|_| "the file must contain exactly one YAML document")?;
         let known = ["name", "size", "version", "image", "retention"];
         has_placeholders("create", &adapter.create.text(), &known, &["size", "version"])?;
         for (change, template) in &adapter.change {
@@ -73,14 +73,17 @@ impl Adapter {
         for (key, expression) in adapter.expressions() {
             let subject = if key == "pods" { "pod" } else { "object" };
             if !expression.names(subject) {
-                return Err(format!("{key} reads nothing of `{subject}`: write {subject}.FIELD"));
+                return Err(format!("{key} does not reference `{subject}`: write {subject}.FIELD"));
             }
         }
         for (change, read) in
             [(Change::Memory, &adapter.read.memory), (Change::Volume, &adapter.read.volume)]
         {
             if adapter.change.contains_key(&change) && read.is_none() {
-                return Err(format!("change.{0} cannot be judged without read.{0}", change.name()));
+                return Err(format!(
+                    "change.{0} cannot be checked without read.{0}",
+                    change.name()
+                ));
             }
         }
         Ok(adapter)
@@ -89,10 +92,13 @@ impl Adapter {
 
 fn has_placeholders(key: &str, text: &str, known: &[&str], needed: &[&str]) -> Result<(), String> {
     if let Some(unknown) = placeholders(text).find(|it| !known.contains(it)) {
-        return Err(format!("{key} has no ${{{unknown}}}: there are {}", known.join(", ")));
+        return Err(format!(
+            "{key} uses the unknown placeholder ${{{unknown}}}; available: {}",
+            known.join(", ")
+        ));
     }
     match needed.iter().find(|name| !placeholders(text).any(|it| it == **name)) {
-        Some(missing) => Err(format!("{key} has to say where ${{{missing}}} goes")),
+        Some(missing) => Err(format!("{key} must contain the placeholder ${{{missing}}}")),
         None => Ok(()),
     }
 }
@@ -113,10 +119,14 @@ mod tests {
         let long = format!("{}object{}", "(".repeat(300), ")".repeat(300));
         for (right, wrong, named) in [
             ("pods:", "pod:", "unknown field `pod`"),
-            ("size: ${size}", "size: ${replicas}", "create has no ${replicas}"),
-            ("size: ${size}", "size: 3", "where ${size} goes"),
-            ("object.spec.size", "self.spec.size", "read.wanted reads nothing of `object`"),
-            ("object.spec.size", "object.spec.size +", "no CEL"),
+            (
+                "size: ${size}",
+                "size: ${replicas}",
+                "create uses the unknown placeholder ${replicas}",
+            ),
+            ("size: ${size}", "size: 3", "must contain the placeholder ${size}"),
+            ("object.spec.size", "self.spec.size", "read.wanted does not reference `object`"),
+            ("object.spec.size", "object.spec.size +", "invalid CEL"),
             ("object.spec.size", &long, "500 characters"),
             ("  memory: object", "  # object", "without read.memory"),
         ] {

@@ -1,8 +1,7 @@
-//! How an operator is spoken to, and how its answers are read.
+//! Adapters: YAML files that describe how to drive an etcd operator through its custom resource.
 //!
-//! Owns: the file that says so. What is written is a `template`, what is read an `expression`.
-//! Always holds: an adapter is data; a mistake in it is told before anything runs, where that can be known.
-//! Deliberately does not know: scenarios, and where the operator runs.
+//! An adapter writes the resource with a [`Template`] and reads it with a CEL [`Expression`]. Where possible, mistakes
+//! in the file are reported before anything runs.
 
 mod definitions;
 mod expression;
@@ -20,7 +19,7 @@ pub use self::{
     template::Template,
 };
 
-/// `docs/any-operator.md` has what each key means.
+/// Describes how to create, change and read the clusters of one operator. `docs/any-operator.md` documents each key.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Adapter {
@@ -42,7 +41,7 @@ pub struct Adapter {
     pub deployed: Option<String>,
     #[serde(default)]
     pub cannot: Vec<String>,
-    /// Where its file is, if it has one.
+    /// The directory of the adapter file; `None` for a built-in adapter.
     #[serde(skip)]
     folder: Option<PathBuf>,
 }
@@ -55,7 +54,7 @@ pub struct Kind {
     plural: Option<String>,
 }
 
-/// What a user can change of a cluster.
+/// A cluster setting that a scenario can change through an adapter.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "lowercase")]
 pub enum Change {
@@ -79,17 +78,17 @@ pub struct Read {
     pub volume: Option<Expression>,
 }
 
-/// What containers of an image do that is not etcd's.
+/// How the simulated kubelet runs containers of an image other than etcd's.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum Image {
     Idles,
-    /// Their command runs in the busybox of this machine.
+    /// Runs the container's command with the host's busybox.
     Busybox,
 }
 
 impl Change {
-    /// Its key, which is also the placeholder of the new value.
+    /// Returns the key under `change` in the adapter file, which is also the placeholder for the new value.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -103,7 +102,7 @@ impl Change {
 }
 
 impl Adapter {
-    /// Each expression with its key.
+    /// Returns every CEL expression of the adapter, with its key in the adapter file.
     pub fn expressions(&self) -> impl Iterator<Item = (&'static str, &Expression)> {
         let Read { wanted, target, version, ready, generation, available, memory, volume } =
             &self.read;
@@ -122,14 +121,14 @@ impl Adapter {
     }
 }
 
-/// API version and kind of clusters: the adapter's, or else ours.
+/// Returns the API version and kind of the adapter's cluster resource, or of `EtcdCluster` without an adapter.
 #[must_use]
 pub fn kind_of(adapter: Option<&Adapter>) -> (&str, &str) {
     let kind = adapter.map(|it| (it.cluster.api_version.as_str(), it.cluster.kind.as_str()));
     kind.unwrap_or(("etcd.etcd.io/v1alpha1", "EtcdCluster"))
 }
 
-/// The same as a client needs it.
+/// Returns the [`ApiResource`] of the adapter's cluster resource, or of `EtcdCluster` without an adapter.
 #[must_use]
 pub fn resource_of(adapter: Option<&Adapter>) -> ApiResource {
     let (api_version, kind) = kind_of(adapter);

@@ -1,11 +1,9 @@
-//! What is written, with `${placeholders}`.
-//!
-//! Always holds: a text that is one placeholder takes the type of its value.
+//! JSON templates with `${placeholders}`. A string that consists of one placeholder takes the type of its value.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// An object, or a merge patch of one.
+/// A template for a Kubernetes object or a merge patch.
 #[derive(Debug, Deserialize)]
 pub struct Template(Map<String, Value>);
 
@@ -22,7 +20,7 @@ impl Template {
     }
 }
 
-/// The names of the placeholders in a text.
+/// Returns the names of the `${...}` placeholders in `text`.
 pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     text.split("${").skip(1).filter_map(|rest| rest.split('}').next())
 }

@@ -1,24 +1,25 @@
-//! The stories and limits of a score card.
+//! Selects the scenarios for a score card and relaxes their expectations.
 //!
-//! Owns: what is taken out of our own stories that only our own pace and words could meet.
-//! Always holds: it is the same for every operator, ours included.
+//! Removes the limits that depend on the speed or status wording of this project's operator. The same rules apply to
+//! every operator, including this one.
 
 use std::time::Duration;
 
 use super::offered::{instructions, ours_alone, pause_for};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
-/// Added to every limit: more than twice what the slowest known operator needs for two more members on a calm day.
+/// Added to every timeout: over twice what the slowest known operator needs to add two members without faults.
 const MORE_TIME: Duration = Duration::from_secs(120);
 
-/// In its place where data is lost: five restarts of a member, which an operator may wait for, take 150 s.
+/// Added to every timeout in scenarios that destroy data. An operator may wait for five member restarts, which take 150
+/// s.
 const TIME_TO_REPAIR: Duration = Duration::from_secs(240);
 
-/// Stories that wait longer by themselves are for virtual time.
+/// The maximum total of fixed waits in a score card scenario. Longer scenarios only suit virtual time.
 const LONGEST_WAIT: Duration = Duration::from_secs(240);
 
-/// Whether a card has the story by default. Words in the status, and moving off claims that are being deleted, are
-/// promises of ours.
+/// Whether score cards include `scenario` by default. Excludes those that test guarantees specific to this operator,
+/// such as status messages or migrating off deleted PVCs.
 #[must_use]
 pub fn is_on_cards(scenario: &Scenario) -> bool {
     let waits = instructions(scenario).map(|instruction| match instruction {
@@ -37,7 +38,7 @@ pub fn is_on_cards(scenario: &Scenario) -> bool {
         && waits.sum::<Duration>() <= LONGEST_WAIT
 }
 
-/// The story with the limits of a card.
+/// Returns `scenario` with the relaxed timeouts and expectations of a score card.
 #[must_use]
 pub fn fair(mut scenario: Scenario) -> Scenario {
     let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(it)) if it.fault.row().destroys_data);
@@ -54,7 +55,7 @@ fn eased(instruction: Instruction, more: Duration) -> Vec<Instruction> {
     };
     let mut eased = Vec::new();
     match &mut expectation {
-        // The card tells both: the longest gap, and whether `Available` was true.
+        // The score card reports both instead: the longest gap in writes, and whether `Available` was true.
         Expectation::NoStall { .. } | Expectation::Condition { .. } => {
             return pause_for(&expectation).into_iter().collect();
         }
@@ -63,7 +64,7 @@ fn eased(instruction: Instruction, more: Duration) -> Vec<Instruction> {
         | Expectation::OnlyVolumesLeft { within } => {
             *within = span(within.duration() + more).unwrap_or(*within);
         }
-        // A status that follows probes hears of a fault when it is over, and then has to settle again.
+        // A probe-based status may only reflect a fault after it is over, and then needs time to converge again.
         Expectation::Stays { count, .. } => {
             if let Some(within) = span(more) {
                 let settles = Expectation::Members { count: *count, within };

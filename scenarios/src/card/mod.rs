@@ -1,7 +1,9 @@
-//! The same stories for any operator, and how it does in them.
+//! Score cards, which compare etcd operators on the same scenarios.
 //!
-//! Reading order: [`offered`] (what of a story an operator is held to), [`fair`] (the limits of a card), [`score`].
-//! Always holds: what an adapter says is not offered, or the world does not model, is never a failure to get there.
+//! Reading order: [`offered`] (which parts of a scenario an operator supports), [`fair`] (relaxed limits), [`score`].
+//!
+//! Invariant: a feature that the adapter declares unsupported, or that the world does not model, never counts as a
+//! failure to converge.
 
 pub mod fair;
 pub mod offered;

@@ -1,7 +1,7 @@
-//! What of a story an operator offers.
+//! Reduces a scenario to the parts that an operator supports, according to its adapter's `cannot` list.
 //!
-//! Owns: which sentences are about etcd operators in general, and what `cannot` of an adapter means.
-//! Always holds: a sentence is left out only where the rest of its story makes sense without it, and is named then.
+//! Invariant: a sentence is only skipped if the rest of the scenario makes sense without it, and every skipped sentence
+//! is reported.
 
 use crate::{
     adapter::{Adapter, Change},
@@ -16,10 +16,11 @@ const DOWNGRADES: &str = "downgrades";
 const VOLUMES_GO: &str = "volumes deleted with it";
 const VOLUMES_STAY: &str = "volumes stay when it is deleted";
 
-/// What a story waits in place of words of our status, so that what comes next finds the operator at work.
+/// The maximum wait, in milliseconds, that replaces a skipped status expectation. It gives the operator time to start
+/// working before the next step.
 const IN_PLACE_OF_WORDS: u64 = 10_000;
 
-/// The actions that mean something to any operator, and what its adapter needs for each.
+/// The actions that apply to any etcd operator, each with the adapter `change` template that it requires.
 const GENERAL: [(&str, Option<Change>); 20] = [
     ("create the cluster", None),
     ("create the cluster again from its manifest", None),
@@ -43,17 +44,17 @@ const GENERAL: [(&str, Option<Change>); 20] = [
     ("delete all volume claims", None),
 ];
 
-/// A story as one operator is held to it.
+/// A scenario reduced to what one operator supports, with the sentences that were skipped.
 #[derive(Debug)]
 pub struct Offered {
     pub scenario: Scenario,
-    /// What is not done, or does not go wrong.
+    /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// What is not expected.
+    /// The expectations that were skipped.
     pub unjudged: Vec<String>,
 }
 
-/// The sentence without which a story makes no sense.
+/// The operator does not support this sentence, which the scenario depends on.
 #[derive(Debug, thiserror::Error)]
 #[error("not offered: `{0}`")]
 pub struct NotOffered(pub String);
@@ -62,7 +63,7 @@ pub(super) fn instructions(scenario: &Scenario) -> impl Iterator<Item = &Instruc
     scenario.steps.iter().flat_map(|step| &step.instructions)
 }
 
-/// What a story has that no adapter has words for, such as backups.
+/// Returns the first sentence of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
 pub fn ours_alone(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
@@ -79,8 +80,10 @@ fn needs(deed: &Deed) -> Option<Option<Change>> {
     GENERAL.iter().find(|(words, _)| *words == deed.row.words).map(|(_, change)| *change)
 }
 
+/// Reduces `scenario` to the sentences that the adapter's operator supports.
+///
 /// # Errors
-/// When nothing of the story can be judged.
+/// Fails if the scenario depends on an unsupported sentence.
 pub fn offered(adapter: &Adapter, scenario: &Scenario) -> Result<Offered, NotOffered> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
@@ -187,7 +190,7 @@ fn begins_with(sentence: &str, words: &str) -> bool {
         .all(|word| sentence.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
 }
 
-/// What `cannot` has that no sentence begins with.
+/// Returns the first entry of the adapter's `cannot` list that matches no scenario sentence.
 #[must_use]
 pub fn unknown(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {

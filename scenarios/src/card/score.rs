@@ -1,8 +1,7 @@
-//! How an operator did: each run, and the lines that sum them up.
+//! An operator's score card: the result of each run, and a summary per aspect.
 //!
-//! Owns: what each judge counts as.
-//! Always holds: a run that the world could not bring to its end is no failure to get there; a rule that was broken
-//! before that counts.
+//! Invariant: a run that the world could not complete is not a failure to converge, but invariant violations before
+//! that point still count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,27 +11,27 @@ use serde_json::Value;
 pub use crate::report::Aspect;
 use crate::report::Remarks;
 
-/// One story with one seed.
+/// The result of running one scenario with one seed.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Played {
     pub story: String,
     pub seed: u64,
-    /// The first thing that was wrong, of each aspect.
+    /// The first failure in each aspect.
     pub wrong: BTreeMap<Aspect, String>,
-    /// Why it does not tell whether the operator gets there.
+    /// Why the run is inconclusive about whether the operator converges, if it is.
     pub not_judged: Option<String>,
     pub remarks: Remarks,
-    /// Faults that waited for something that this operator did not do.
+    /// Faults that never triggered, because the operator did not do what they waited for.
     pub never_came: Vec<String>,
     pub took_ms: u64,
     pub longest_stall_ms: u64,
     pub reproduce: String,
-    /// Address of its page, from that of the cards.
+    /// The URL of the run's HTML report, relative to the score card page.
     pub page: Option<String>,
 }
 
 impl Played {
-    /// Takes in a report as `run --json` has it.
+    /// Fills in the results from a report in the format of `run --json`.
     #[must_use]
     pub fn with_report(mut self, report: &Value) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -46,7 +45,7 @@ impl Played {
         self.remarks = serde_json::from_value(report["remarks"].clone()).unwrap_or_default();
         match (stopped, self.remarks.stopped_by) {
             (Some(why), Some(aspect)) => drop(self.wrong.entry(aspect).or_insert(why.to_owned())),
-            // The world has failed, or the scenario does not fit: a fault found no victim.
+            // The world failed, or the scenario does not apply because a fault found no target.
             (why, _) => self.not_judged = why.map(str::to_owned),
         }
         self.not_judged = self.remarks.not_modelled.clone().or(self.not_judged);
@@ -60,12 +59,12 @@ impl Played {
     }
 }
 
-/// All of one operator.
+/// The score card of one operator.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Card {
     pub operator: String,
     pub runs: Vec<Played>,
-    /// The sentence that it lacks, by story.
+    /// For each unsupported scenario, the sentence that the operator does not support.
     pub not_offered: BTreeMap<String, String>,
 }
 
@@ -74,14 +73,14 @@ impl Card {
         self.runs.iter().filter(|run| run.not_judged.is_none())
     }
 
-    /// Headings, each with what there is to say.
+    /// Returns the summary rows of the score card as pairs of heading and text.
     #[must_use]
     pub fn lines(&self) -> Vec<(&'static str, String)> {
         let runs =
             self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
         let unread = match self.judged().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
-            unread => format!("; could not be read back in {unread}"),
+            unread => format!("; data could not be read back in {unread}"),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
         let longest =
@@ -101,11 +100,11 @@ impl Card {
             (Aspect::GetsThere.name(), self.gets_there()),
             line(
                 Aspect::Status,
-                "untrue for too long",
-                &format!("; more ready than ran for {false_for:.1} s at most"),
+                "inaccurate for too long",
+                &format!("; ready count too high for at most {false_for:.1} s"),
             ),
-            line(Aspect::Manners, "left something behind or touched what is not its own", ""),
-            ("not offered", format!("{} of the stories", self.not_offered.len())),
+            line(Aspect::Manners, "left objects behind or modified objects it does not own", ""),
+            ("not offered", format!("{} of the scenarios", self.not_offered.len())),
             ("not judged", format!("{} of the runs", self.runs.len() - self.judged().count())),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]
@@ -122,7 +121,7 @@ impl Card {
         let count = |seen: &[bool]| stories.values().filter(|it| it.iter().eq(seen)).count();
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
         format!(
-            "{always} of {} stories always, {sometimes} sometimes, {never} never",
+            "{always} of {} scenarios always, {sometimes} sometimes, {never} never",
             stories.len()
         )
     }
@@ -169,7 +168,7 @@ mod tests {
             played("e", &json!({"reason": "the run was stuck"})),
         ];
         let lines = BTreeMap::from_iter(Card { runs, ..Card::default() }.lines());
-        assert_eq!(lines["gets there"], "1 of 3 stories always, 1 sometimes, 1 never");
+        assert_eq!(lines["gets there"], "1 of 3 scenarios always, 1 sometimes, 1 never");
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));
         assert_eq!(lines["not judged"], "2 of the runs");

@@ -1,4 +1,4 @@
-//! Options for operators of others.
+//! Command-line options for testing third-party operators through an adapter.
 
 use std::path::PathBuf;
 
@@ -6,24 +6,26 @@ use clap::Args;
 
 use crate::scenario::{EtcdVersion, version};
 
-/// Of `run`.
+/// Options of `scenarios run` for testing an operator through an adapter.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "For any operator")]
 pub struct AnyOperator {
-    /// How the operator is spoken to: a file, or ours, etcd-io, cozystack, etcd-k8s-operator. The
-    /// world is `serve` then, and --operator the command that runs it.
+    /// The operator's adapter: a file, or one of ours, etcd-io, cozystack, etcd-k8s-operator. The world then defaults
+    /// to `serve`, and --operator is the command that starts the operator.
     #[arg(long, value_name = "FILE|NAME")]
     pub adapter: Option<PathBuf>,
-    /// Another build of it, such as its last release, for stories in which one runs beside it.
+    /// The command for a second build of the operator, such as its last release, for scenarios that run two builds side
+    /// by side.
     #[arg(long, value_name = "COMMAND", requires = "adapter")]
     pub beside: Option<String>,
-    /// With the limits of a score card: two minutes more for everything, and stalls are only told.
+    /// Use the relaxed limits of a score card: timeouts are two minutes longer, and stalls are reported but do not
+    /// fail.
     #[arg(long, requires = "adapter")]
     pub fair: bool,
 }
 
 impl AnyOperator {
-    /// As words of a command line.
+    /// Returns these options as command-line arguments.
     #[must_use]
     pub fn words(&self) -> Vec<String> {
         let adapter =
@@ -33,39 +35,40 @@ impl AnyOperator {
     }
 }
 
-/// `adapter`.
+/// Options of `scenarios adapter`.
 #[derive(Debug, Args)]
 pub struct TryAdapter {
-    /// The adapter.
+    /// The adapter to test: a file or a built-in name.
     #[arg(value_name = "FILE|NAME")]
     pub adapter: PathBuf,
-    /// A line for `sh` that runs the operator.
+    /// The shell command that starts the operator.
     #[arg(long, value_name = "COMMAND")]
     pub operator: String,
-    /// The version of etcd to ask for.
+    /// The etcd version of the test cluster.
     #[arg(long, value_name = "VERSION", value_parser = version, default_value = "3.5.21")]
     pub etcd_version: EtcdVersion,
 }
 
-/// `card`.
+/// Options of `scenarios card`.
 #[derive(Debug, Args)]
 pub struct Card {
-    /// Names or files; else all stories that are about etcd operators in general.
+    /// Scenario names or files. Defaults to all built-in scenarios that apply to any etcd operator.
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// A line for `sh` that runs an operator; once for each card.
+    /// The shell command that starts an operator; repeat for each operator to score.
     #[arg(long, value_name = "COMMAND", required = true)]
     pub operator: Vec<String>,
-    /// Its adapter, in the same order: a file, or ours, etcd-io, cozystack, etcd-k8s-operator.
+    /// The adapter for each --operator, in the same order: a file, or one of ours, etcd-io, cozystack,
+    /// etcd-k8s-operator.
     #[arg(long, value_name = "FILE|NAME", required = true)]
     pub adapter: Vec<PathBuf>,
-    /// Runs of each story, with the seeds from 1 on.
+    /// The number of runs per scenario, with seeds starting at 1.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub seeds: u64,
-    /// Runs at the same time; else eight for each core. They mostly wait.
+    /// The number of parallel runs. Defaults to eight per core, because runs mostly wait.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
-    /// Write a page that compares the cards, and beside it a folder with the page of each run.
+    /// Write an HTML page that compares the score cards, and a directory next to it with a report for each run.
     #[arg(long, value_name = "FILE", value_parser = super::report_path)]
     pub html: Option<PathBuf>,
     /// Print one JSON document, with every run, instead of text.

@@ -1,4 +1,4 @@
-//! Options of what looks for bugs.
+//! Command-line options for the commands that search for bugs: `fuzz`, `ci`, `merge`, `shrink`, `sweep` and `planted`.
 
 use std::{path::PathBuf, str::FromStr};
 
@@ -6,7 +6,7 @@ use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, parser::ValueSource};
 
 use crate::{planted::Plant, scenario::Span};
 
-/// `fuzz`.
+/// Options of `scenarios fuzz`.
 #[derive(Clone, Debug, Args)]
 pub struct Fuzz {
     // This comes first, because parsing a field removes its option from the matches.
@@ -16,54 +16,54 @@ pub struct Fuzz {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// How many seeds, from --seed on; 100, or with --for as many as fit.
+    /// The number of seeds to run, starting at --seed. Defaults to 100, or to no limit with --for.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: Option<u64>,
-    /// Begin no seed after this time on the wall, and leave those that run.
+    /// Stop after this wall-clock time, abandoning the seeds that are still running.
     #[arg(long = "for", value_name = "DURATION")]
     pub lasting: Option<Span>,
-    /// Processes that run at the same time.
+    /// The number of parallel worker processes.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub jobs: u32,
-    /// The share of the seeds to run, such as 3/8; the shares together are all of them.
+    /// Run only shard I of N, such as 3/8. The shards together cover all seeds.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
     /// Run all seeds and collect every failure, instead of stopping at the first.
     #[arg(long)]
     pub keep_going: bool,
-    /// Stop as soon as every situation was reached so many times; --seeds is the most, and not
-    /// to have reached them by then is a failure.
+    /// Stop once every situation (see --situations) has been reached this many times. Fail if that has not happened
+    /// after --seeds seeds.
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u64).range(1..))]
     pub until_reached: Option<u64>,
     /// Fail if a planner rule, an action or a waiting reason was never reached.
     #[arg(long)]
     pub require_coverage: bool,
-    /// Leave failing scenarios as they are.
+    /// Do not shrink failing scenarios.
     #[arg(long)]
     pub no_shrink: bool,
-    /// Time on the wall to make a failing scenario smaller.
+    /// The wall-clock limit for shrinking one failing scenario.
     #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_for: Span,
-    /// Wall-clock time for shrinking all causes together; the report names those that are left.
+    /// The wall-clock limit for shrinking all failures together; the report lists those left unshrunk.
     #[arg(long, default_value = "10m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_total: Span,
-    /// How seeds become scenarios. The default is `mixed`, or `scripted` with --planted.
+    /// The scenario generator. The default is `mixed`, or `scripted` with --planted.
     #[arg(long, value_enum)]
     pub generator: Option<GeneratorKind>,
-    /// Only faults with this in their name; may be given several times.
+    /// Only inject faults whose name contains this text; may be repeated.
     #[arg(long, value_name = "WORDS")]
     pub only: Vec<String>,
-    /// No faults with this in their name; may be given several times.
+    /// Exclude faults whose name contains this text; may be repeated.
     #[arg(long, value_name = "WORDS")]
     pub without: Vec<String>,
-    /// Try an operator with this bug; `scenarios planted` has their names.
+    /// Plant this bug in the operator; `scenarios planted` lists the names.
     #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
     pub planted: Option<&'static Plant>,
-    /// Folder for the scenarios that fail. With this option or --shard, it also gets the result
-    /// that `scenarios merge` reads.
+    /// The directory for failing scenarios. If this option or --shard is given, the result file for `scenarios merge`
+    /// is written there too.
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// Write a page with a picture beside each scenario that fails.
+    /// Write an HTML report next to each failing scenario.
     #[arg(long)]
     pub html: bool,
     /// Print one JSON document instead of text.
@@ -72,26 +72,26 @@ pub struct Fuzz {
     /// Write a JUnit report as well.
     #[arg(long, value_name = "FILE", value_parser = super::report_path)]
     pub junit: Option<PathBuf>,
-    /// Seconds on the wall after which a run is held to hang.
+    /// The wall-clock seconds after which a run is considered hung.
     #[arg(long, default_value_t = 300, value_name = "SECONDS")]
     pub limit_s: u64,
-    /// Seconds between two lines of progress where standard error is no terminal.
+    /// Seconds between progress lines when standard error is not a terminal.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     pub tell_every_s: u64,
-    /// List the situations that faults met, and those that none met; also list the planner
-    /// rules, actions and waiting reasons that were reached.
+    /// List the cluster situations in which faults were and were not injected, and the planner rules, actions and
+    /// waiting reasons that were reached.
     #[arg(long)]
     pub situations: bool,
-    /// Print the scenarios of the seeds, and run none.
+    /// Print the generated scenarios instead of running them.
     #[arg(long)]
     pub print: bool,
-    /// Run what is read from standard input; this is how a campaign starts its processes.
+    /// Run as a campaign's worker process, reading tasks from standard input.
     #[arg(long, hide = true)]
     pub worker: bool,
 }
 
 impl Fuzz {
-    /// How many seeds are wanted; none where time says when it is enough.
+    /// Returns the number of seeds to run, or `None` if only `--for` limits the campaign.
     #[must_use]
     pub fn wanted(&self) -> Option<u64> {
         self.seeds.or(self.lasting.is_none().then_some(100))
@@ -124,7 +124,7 @@ impl Args for WantsResult {
     }
 }
 
-/// How a seed becomes a scenario.
+/// The generator that turns a seed into a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum GeneratorKind {
     /// Unscripted for three seeds in four, and scripted for the others.
@@ -135,12 +135,12 @@ pub enum GeneratorKind {
     Scripted,
 }
 
-/// A share: the `index`th (from 0) of so many.
+/// One of several equal parts of the work, written `I/N` on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {
-    /// Which one, from 0.
+    /// The zero-based index of this shard.
     pub index: u64,
-    /// Of how many.
+    /// The total number of shards.
     pub of: u64,
 }
 
@@ -152,35 +152,35 @@ impl FromStr for Shard {
             let (index, of) = (index.parse::<u64>().ok()?, of.parse::<u64>().ok()?);
             (1..=of).contains(&index).then(|| Self { index: index - 1, of })
         });
-        parts.ok_or_else(|| format!("`{text}` is not a share such as 1/1 or 3/8"))
+        parts.ok_or_else(|| format!("`{text}` is not a shard such as 1/1 or 3/8"))
     }
 }
 
-/// `ci`.
+/// Options of `scenarios ci`.
 #[derive(Debug, Args)]
 pub struct Ci {
-    /// Names or paths of scenarios; all that come with this program when none is given.
+    /// Scenario names or paths. Defaults to all built-in scenarios.
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// The share of all that is to do, such as 1/4: one for each machine.
+    /// Run only shard I of N, such as 1/4; use one shard per machine.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
-    /// Time on the wall for new stories, after the scenarios.
+    /// The wall-clock time to spend fuzzing after the scenarios have run.
     #[arg(long = "for", default_value = "5m", value_name = "DURATION")]
     pub lasting: Span,
-    /// The first seed of the new stories: a number that differs from commit to commit.
+    /// The first fuzzing seed; use a different number for each commit.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Time on the wall after which one of the scenarios is held to hang.
+    /// The wall-clock time after which a scenario is considered hung.
     #[arg(long, default_value = "10m", value_name = "DURATION")]
     pub timeout: Span,
-    /// Scenarios, and then new stories, that run at the same time.
+    /// The number of parallel runs, for both scenarios and fuzzing.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub jobs: u32,
-    /// Folder for the summary, the reports, and what fails.
+    /// The directory for the summary, the reports and the failing scenarios.
     #[arg(long, default_value = "report", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// How seeds become scenarios. The default is `mixed`.
+    /// The scenario generator. The default is `mixed`.
     #[arg(long, value_enum)]
     pub generator: Option<GeneratorKind>,
     /// Do not shrink failing scenarios; use this when `scenarios merge` follows.
@@ -191,7 +191,7 @@ pub struct Ci {
     pub require_coverage: bool,
 }
 
-/// `merge`.
+/// Options of `scenarios merge`.
 #[derive(Debug, Args)]
 pub struct Merge {
     /// The output folders of the shards of `fuzz` or `ci`, or a folder that contains them.
@@ -206,10 +206,10 @@ pub struct Merge {
     /// Do not shrink failing scenarios.
     #[arg(long)]
     pub no_shrink: bool,
-    /// Wall-clock time for shrinking the shortest scenario of each cause.
+    /// The wall-clock limit for shrinking the shortest scenario of each failure cause.
     #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_for: Span,
-    /// Wall-clock time for shrinking all causes together; the report names those that are left.
+    /// The wall-clock limit for shrinking all failures together; the report lists those left unshrunk.
     #[arg(long, default_value = "10m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_total: Span,
     /// Print one JSON document instead of text.
@@ -217,67 +217,67 @@ pub struct Merge {
     pub json: bool,
 }
 
-/// `shrink`.
+/// Options of `scenarios shrink`.
 #[derive(Debug, Args)]
 pub struct Shrink {
     /// Name or path of a scenario that fails.
     pub scenario: String,
-    /// The seed with which it fails; else what the file says, or 1.
+    /// The seed with which the scenario fails. Defaults to the seed in the file, or 1.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// The bug of the operator with which it fails, if one is planted; else what the file says.
+    /// The planted operator bug with which the scenario fails. Defaults to the one in the file, if any.
     #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
     pub planted: Option<&'static Plant>,
-    /// How many smaller ones to try.
+    /// The maximum number of smaller candidate scenarios to try.
     #[arg(long, default_value_t = 500)]
     pub budget: u32,
-    /// Time on the wall for all of them.
+    /// The wall-clock limit for shrinking.
     #[arg(long = "for", default_value = "10m", value_name = "DURATION")]
     pub lasting: Span,
-    /// Where to write the smallest one; to standard output when left out.
+    /// The file for the shrunk scenario. Defaults to standard output.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }
 
-/// `sweep`.
+/// Options of `scenarios sweep`.
 #[derive(Debug, Args)]
 pub struct Sweep {
     /// Name or path of a scenario.
     #[arg(default_value = "walk-1-3-5-3-1")]
     pub scenario: String,
-    /// The fault, as a scenario says it; when left out, the operator is killed before and after
-    /// every single write that it makes.
+    /// The fault to inject, as a scenario sentence. By default, the operator is killed before and after each of its
+    /// writes.
     #[arg(long, value_name = "SENTENCE")]
     pub fault: Option<String>,
-    /// Time between two places of the fault.
+    /// The interval between the times at which the fault is injected.
     #[arg(long, default_value = "1s")]
     pub every: Span,
-    /// The root of all randomness.
+    /// The random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// The share of the runs to make, such as 3/8.
+    /// Run only shard I of N, such as 3/8.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
-    /// Folder for the scenarios that fail.
+    /// The directory for failing scenarios.
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     pub out: PathBuf,
 }
 
-/// `planted`.
+/// Options of `scenarios planted`.
 #[derive(Debug, Args)]
 pub struct Planted {
-    /// Names of bugs to look for; with none of these options their names and meanings are shown.
+    /// The planted bugs to search for. Without names or options, lists all bugs with their descriptions.
     pub names: Vec<String>,
-    /// Look for all of them.
+    /// Search for all planted bugs.
     #[arg(long)]
     pub run: bool,
-    /// How many made-up scenarios to try for each, after the calm walk; 30 unless you say.
+    /// The number of generated scenarios to try per bug, after the fault-free scaling scenario. Defaults to 30.
     #[arg(long)]
     pub seeds: Option<u64>,
-    /// The share of the bugs to look for, such as 3/8.
+    /// Search only for shard I of N of the bugs, such as 3/8.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
-    /// Write the score card, as a page of Markdown.
+    /// Write the score card to this file as Markdown.
     #[arg(long, value_name = "FILE", value_parser = super::report_path)]
     pub card: Option<PathBuf>,
     /// Print one JSON document instead of text.

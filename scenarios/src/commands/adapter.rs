@@ -1,6 +1,6 @@
-//! `scenarios adapter`: one cluster, and what each expression gives of it.
+//! `scenarios adapter`: creates one cluster and prints the value of each adapter expression.
 //!
-//! Always holds: an expression that never says anything is named, with the reason.
+//! An expression that never yields a value is reported with the reason.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(super) fn try_out(options: &TryAdapter) -> Result<Verdict, CommandFailed> {
     let adapter = any_operator::adapter(&options.adapter)?;
     let entered = worlds::enter_with(WorldKind::Serve, None, &adapter, (&options.operator, None));
     let ground = any_operator::ground(entered)?;
-    let mut scenario = parse(STORY).expect("a constant story, which a test plays");
+    let mut scenario = parse(STORY).expect("the scenario is a constant that a test covers");
     scenario.cluster.version = options.etcd_version;
     let request = Request { adapter: Some(Arc::clone(&adapter)), ..Request::new(scenario, 1) };
     let mut tell = |event| {
@@ -41,9 +41,10 @@ pub(super) fn try_out(options: &TryAdapter) -> Result<Verdict, CommandFailed> {
     let mut verdict = outcome.verdict;
     for (key, expression) in adapter.expressions() {
         let Reading { last, has_said } = expression.reading();
-        let last =
-            last.map_or("there was nothing to read".to_owned(), |it| it.unwrap_or_else(|why| why));
-        // This cluster asks for no limit, and loses no member.
+        let last = last.map_or("never evaluated: there was no object to read".to_owned(), |it| {
+            it.unwrap_or_else(|why| why)
+        });
+        // This cluster has no memory limit and is never resized, so these two may stay empty.
         if has_said || ["read.memory", "read.target"].contains(&key) {
             println!("{key:<16} {last}");
         } else {

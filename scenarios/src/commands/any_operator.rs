@@ -1,6 +1,4 @@
-//! What commands do first where there may be an adapter.
-//!
-//! Owns: which options go with one, which stories are run, and the way into their world.
+//! Setup shared by the commands that accept an adapter: validates options, filters scenarios and enters the world.
 
 use std::{path::Path, sync::Arc};
 
@@ -29,34 +27,37 @@ pub(super) fn adapter(path: &Path) -> Result<Arc<Adapter>, CommandFailed> {
     if let Some(words) = unknown(&adapter) {
         let path = path.display();
         return Err(refused(format!(
-            "{path}: `cannot` has `{words}`, and no sentence begins so: `scenarios language` lists them"
+            "{path}: the `cannot` entry `{words}` does not match the start of any sentence: \
+             `scenarios language` lists them"
         )));
     }
     Ok(Arc::new(adapter))
 }
 
-/// The adapter that `run` was given, if the other options go with it.
+/// Loads the adapter passed to `scenarios run`, if any, and checks that the other options are compatible with it.
 pub(super) fn of_run(options: &Run) -> Result<Option<Arc<Adapter>>, CommandFailed> {
     let Some(path) = &options.any.adapter else { return Ok(None) };
     let others =
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.words();
     match (options.world, &options.kube.operator, others.first()) {
         (WorldKind::Sim, ..) => {
-            Err(refused("a program does not run in virtual time: leave `--world sim` out"))
+            Err(refused("an external operator cannot run in virtual time: remove `--world sim`"))
         }
         (WorldKind::Kube, OperatorChoice::Deployed, _) => adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(refused(
-            "on a real cluster --adapter is for the operator that is deployed there: leave --operator out",
+            "on a real cluster, --adapter tests the operator that is already deployed: remove \
+             --operator",
         )),
-        (_, _, Some(option)) => Err(refused(format!("{option} is for `--world kube`"))),
+        (_, _, Some(option)) => Err(refused(format!("{option} requires `--world kube`"))),
         (_, OperatorChoice::Program(_), None) => adapter(path).map(Some),
         _ => Err(refused(
-            "--adapter wants the command that runs the operator, such as --operator './manager'",
+            "--adapter requires the command that starts the operator, such as --operator \
+             './manager'",
         )),
     }
 }
 
-/// Takes out the stories that the operator does not offer, and gives a line for each.
+/// Removes the scenarios that the operator does not support, and returns a message for each one removed.
 pub(super) fn keep_offered(
     adapter: Option<&Adapter>,
     entries: &mut Vec<Entry>,
@@ -73,7 +74,7 @@ pub(super) fn keep_offered(
     Ok(told)
 }
 
-/// The story that is played, and the sentences that are left out of it.
+/// Returns the scenario as it will run with this adapter, and the sentences that were skipped.
 pub(super) fn as_played(
     options: &Run,
     adapter: Option<&Adapter>,

@@ -1,8 +1,7 @@
-//! `scenarios card`.
+//! `scenarios card`: scores operators by running each scenario in a separate process.
 //!
-//! Owns: which runs there are, each a process of its own, and the page while they go.
-//! Always holds: operators take turns, so a busy machine is as busy for each; the page has every run that has ended,
-//! whatever ends the command.
+//! The operators' runs are interleaved, so that machine load affects them equally. The HTML page is rewritten after
+//! every run, so it survives an interruption.
 
 use std::{
     env, io,
@@ -34,12 +33,12 @@ use crate::{
 
 const RUNS_A_CORE: usize = 8;
 
-/// Programs that all start at once would be slow together.
+/// The delay between starting runs. Processes that start together would slow each other down.
 const BETWEEN_STARTS: Duration = Duration::from_millis(500);
 
 const HEARS_SIGNALS: Duration = Duration::from_millis(200);
 
-/// A run that is to be made.
+/// A run of one scenario, seed and operator that has not started yet.
 struct Planned {
     card: usize,
     words: Vec<String>,
@@ -50,7 +49,7 @@ struct Planned {
 pub(super) fn card(options: &cli::Card) -> Result<Verdict, CommandFailed> {
     let (mut cards, runs) = plan(options, &stories(options)?)?;
     let all = runs.len();
-    // The page of the last time stays until there is a run to show.
+    // Keep the previous page until there is a run to show.
     if !options.html.as_deref().is_some_and(Path::is_file) {
         keep(options, &cards, all).map_err(CommandFailed::into_bad_input)?;
     }
@@ -97,7 +96,7 @@ fn plan(
 ) -> Result<(Vec<Card>, Vec<Planned>), CommandFailed> {
     if options.operator.len() != options.adapter.len() {
         return Err(CommandFailed::BadInput(
-            "error: each --operator wants one --adapter".to_owned(),
+            "error: each --operator requires one --adapter".to_owned(),
         ));
     }
     let (mut cards, mut runs) = (Vec::new(), Vec::new());
@@ -105,7 +104,8 @@ fn plan(
         let adapter = any_operator::adapter(path)?;
         let mut card = Card { operator: adapter.operator.clone(), ..Card::default() };
         for story in stories {
-            // Without what it is about, a story would pass and tell nothing. Edits by hand are of what is there.
+            // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
+            // they only apply to objects that exist.
             match offered(&adapter, &story.scenario).map_or_else(
                 |it| Some(it.0),
                 |it| it.undone.into_iter().find(|it| !it.ends_with("by hand")),
@@ -162,7 +162,7 @@ async fn play_all(
 ) -> Result<(), CommandFailed> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_A_CORE, usize::from));
-    eprintln!("{left} runs in real time, {jobs} at once");
+    eprintln!("{left} runs in real time, {jobs} in parallel");
     let one_by_one = stream::iter(runs).then(async |run| {
         sleep(BETWEEN_STARTS).await;
         run
@@ -172,11 +172,11 @@ async fn play_all(
         let Ok(Some(ended)) = timeout(HEARS_SIGNALS, ending.next()).await else { continue };
         let (index, played) = ended?;
         let card = &mut cards[index];
-        // Ctrl-C ends the runs too.
+        // Ctrl-C also kills the runs, so discard this result.
         if stop_signal::received().is_some() {
             break;
         }
-        // An operator that does not start will not start for the next story either.
+        // An operator that fails to start will fail for the next scenario too.
         if let Some(why) = played
             .not_judged
             .as_ref()
@@ -231,6 +231,6 @@ fn setting(options: &cli::Card, left: usize) -> String {
         format!("seeds 1 to {}", options.seeds)
     };
     let unfinished =
-        if left == 0 { String::new() } else { format!("; not finished: {left} to go") };
+        if left == 0 { String::new() } else { format!("; incomplete: {left} runs remaining") };
     format!("scenarios {}, world serve, {seeds}{unfinished}", *cli::BUILD)
 }

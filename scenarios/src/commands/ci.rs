@@ -1,9 +1,6 @@
-//! `scenarios ci`.
+//! `scenarios ci`: runs the scenarios and saved failures, then a fuzzing campaign, and writes a summary.
 //!
-//! Owns: what a commit is held to: the scenarios, what campaigns have found before, and new stories;
-//! and the summary of it that people read.
-//! Always holds: both parts run, also when the first one fails; all that they write is in one folder.
-//! Deliberately does not know: how either does its work.
+//! Fuzzing runs even if a scenario fails. All output goes to one directory.
 
 use std::{
     fs::{self, OpenOptions},
@@ -19,7 +16,7 @@ use crate::{
     show::summary,
 };
 
-/// Where the usual forge shows a summary, if it runs this.
+/// The environment variable in which GitHub Actions passes the path of the job summary.
 const FORGE: &str = "GITHUB_STEP_SUMMARY";
 
 pub(super) fn ci(options: &Ci) -> Result<Verdict, CommandFailed> {
@@ -28,12 +25,12 @@ pub(super) fn ci(options: &Ci) -> Result<Verdict, CommandFailed> {
     let reports = run::reports(&scenarios)?;
     let counted = reports.iter().map(crate::report::Report::counted);
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
-    println!("\nnew stories, for {}:", options.lasting);
+    println!("\nfuzzing for {}:", options.lasting);
     let role = fuzz::Role::Shard { folder: options.out.clone(), suite: Some(Suite::of(&reports)) };
     let campaign = fuzz::campaign(&stories, role)?;
     let page = summary::page(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_summary(&options.out, &page)?;
-    println!("everything is in {}: begin with summary.md", options.out.display());
+    println!("the reports are in {}: start with summary.md", options.out.display());
     match campaign.stopped {
         Some(signal) if verdict.worse(campaign.verdict) == Verdict::Pass => {
             Err(CommandFailed::StoppedBy(signal))
@@ -42,7 +39,7 @@ pub(super) fn ci(options: &Ci) -> Result<Verdict, CommandFailed> {
     }
 }
 
-/// If this run ends before its campaign starts, `merge` must not take an earlier result for it.
+/// Deletes this shard's previous result file, so that `merge` cannot use it if this run ends before fuzzing starts.
 fn remove_old_result(options: &Ci) -> Result<(), CommandFailed> {
     let path = result_file(&options.out, options.shard);
     match fs::remove_file(&path) {
@@ -63,7 +60,7 @@ pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandFa
     Ok(())
 }
 
-/// The two commands that it stands for.
+/// Builds the options of the `run` and `fuzz` commands that `ci` consists of.
 fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
     let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
@@ -94,7 +91,9 @@ fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
             let Ci { no_shrink, require_coverage, generator, .. } = *options;
             Ok((run, Fuzz { no_shrink, require_coverage, generator, ..fuzz }))
         }
-        _ => Err(CommandFailed::BadInput("error: `ci` stands for other commands".to_owned())),
+        _ => Err(CommandFailed::BadInput(
+            "error: internal error: `ci` did not expand to `run` and `fuzz`".to_owned(),
+        )),
     }
 }
 
@@ -105,7 +104,7 @@ pub(super) fn parsed(words: Vec<String>) -> Result<Command, CommandFailed> {
     parsed.map_err(|error| CommandFailed::BadInput(error.render().to_string()))
 }
 
-/// Who cannot read it there still has the file.
+/// Appends `page` to the GitHub job summary. A failure is only logged, because `summary.md` has the same text.
 fn tell(forge: &Path, page: &str) {
     let opened = OpenOptions::new().append(true).create(true).open(forge);
     if let Err(error) = opened.and_then(|mut file| file.write_all(page.as_bytes())) {

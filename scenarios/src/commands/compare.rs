@@ -1,7 +1,6 @@
-//! `scenarios compare`.
+//! `scenarios compare`: prints the latest soak runs of two directories side by side.
 //!
-//! Owns: the last lives of two folders beside each other.
-//! Always holds: what is compared is of lives that lasted, so each count is told per simulated day too.
+//! Counts are normalized per simulated day, so that runs of different lengths are comparable.
 
 use std::path::Path;
 
@@ -12,10 +11,10 @@ use crate::{cli::Compare, report::Verdict};
 
 const SECONDS_A_DAY: f64 = 86_400.0;
 
-/// How a row is made of the begin of a life and its last report.
+/// A row of the comparison table: its label, and a function that formats its value for one soak run.
 type Row = (&'static str, fn(&Life) -> String);
 
-/// The last life in a folder.
+/// The first record, last report and verdict of the latest soak run in a directory.
 struct Life {
     begin: Value,
     last: Value,
@@ -27,9 +26,9 @@ const ROWS: [Row; 10] = [
     ("seed", |life| text(&life.begin["seed"])),
     ("etcd", |life| text(&life.begin["etcd_version"])),
     ("simulated days", |life| format!("{:.1}", life.days())),
-    ("seconds on the wall a day", |life| life.a_day("/wall_s")),
-    ("faults a day", |life| life.a_day("/faults")),
-    ("writes a day", |life| life.a_day("/clients/acknowledged")),
+    ("wall-clock seconds per day", |life| life.a_day("/wall_s")),
+    ("faults per day", |life| life.a_day("/faults")),
+    ("writes per day", |life| life.a_day("/clients/acknowledged")),
     ("longest stall, s", |life| life.part("/longest_stall_ms", 1_000.0)),
     ("memory, MiB", |life| life.part("/resident_kib", 1_024.0)),
     ("verdict", |life| text(&life.verdict["verdict"])),
@@ -61,7 +60,8 @@ impl Life {
         };
         let lines = journal::read(folder).map_err(|error| refuse(error.to_string()))?;
         let begun = lines.iter().rposition(|line| line["what"] == "begin");
-        let life = &lines[begun.ok_or_else(|| refuse("nothing has begun there".to_owned()))?..];
+        let life =
+            &lines[begun.ok_or_else(|| refuse("no soak run was started there".to_owned()))?..];
         let last = |of: &[&str]| {
             let mut found = life.iter().filter(|line| of.iter().any(|what| line["what"] == *what));
             found.next_back().cloned()
@@ -91,7 +91,7 @@ impl Life {
 
 fn text(value: &Value) -> String {
     match value {
-        Value::Null => "not told".to_owned(),
+        Value::Null => "not reported".to_owned(),
         Value::String(text) => text.clone(),
         other => other.to_string(),
     }

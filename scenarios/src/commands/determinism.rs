@@ -1,7 +1,6 @@
-//! `scenarios check-determinism`.
+//! `scenarios check-determinism`: runs each seed in two processes and shows where the traces diverge.
 //!
-//! Owns: running each seed in two processes, and showing where two traces part.
-//! Always holds: it passes only when each seed gave one trace, and different seeds different ones.
+//! It passes only if each seed gives the same trace twice and different seeds give different traces.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +16,8 @@ use crate::{cli::CheckDeterminism, library, report::Verdict, show::progress::Pro
 
 pub(super) fn check(options: &CheckDeterminism) -> Result<Verdict, CommandFailed> {
     library::find(&options.scenario).map_err(|error| CommandFailed::BadInput(error.to_string()))?;
-    let folder = tempfile::tempdir().map_err(|error| cannot("make a folder for traces", &error))?;
+    let folder =
+        tempfile::tempdir().map_err(|error| cannot("create a directory for traces", &error))?;
     let mut progress = Progress::on_stderr();
     let mut seeds_by_hash: BTreeMap<String, u64> = BTreeMap::new();
     for seed in 1..=options.seeds {
@@ -49,7 +49,7 @@ fn cannot(doing: &str, error: &dyn std::error::Error) -> CommandFailed {
     CommandFailed::Cannot(format!("error: failed to {doing}: {error}"))
 }
 
-/// Runs the seed in two processes at the same time.
+/// Runs `seed` in two concurrent processes and returns their trace hashes.
 fn twice(scenario: &str, seed: u64, traces: &[PathBuf; 2]) -> Result<[String; 2], CommandFailed> {
     let first = start(scenario, seed, &traces[0])?;
     let second = start(scenario, seed, &traces[1])?;
@@ -69,7 +69,7 @@ fn start(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandFailed
         .map_err(|error| cannot("start a run", &error))
 }
 
-/// The trace hash; a run that fails has one too, and failing the same way twice is deterministic.
+/// Waits for a run and returns its trace hash. A failed run has one too: failing the same way twice is deterministic.
 fn hash(child: Child, seed: u64) -> Result<String, CommandFailed> {
     let output = child.wait_with_output().map_err(|error| cannot("read a run's output", &error))?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
@@ -83,7 +83,7 @@ fn hash(child: Child, seed: u64) -> Result<String, CommandFailed> {
     })
 }
 
-/// Shows the first line that differs, with what came before it.
+/// Prints the first line at which the traces differ, with the lines before it.
 fn show_parting(traces: &[PathBuf; 2]) {
     let [first, second] =
         traces.each_ref().map(|path| fs::read_to_string(path).unwrap_or_default());
@@ -96,7 +96,7 @@ fn parting(first: &str, second: &str) -> Vec<String> {
     let (first, second): (Vec<&str>, Vec<&str>) =
         (first.lines().collect(), second.lines().collect());
     let common = first.iter().zip(&second).take_while(|(a, b)| a == b).count();
-    let mut shown = vec![format!("the traces part after {common} lines:")];
+    let mut shown = vec![format!("the traces diverge after {common} lines:")];
     shown.extend(first[common.saturating_sub(3)..common].iter().map(|line| format!("    {line}")));
     let line = |lines: &[&str]| lines.get(common).map_or("(the end)", |line| *line).to_owned();
     shown.push(format!("  - {}", line(&first)));
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn two_traces_are_shown_where_they_part() {
         let shown = parting("a\nb\nc\n", "a\nb\nd\n");
-        let expected = ["the traces part after 2 lines:", "    a", "    b", "  - c", "  + d"];
+        let expected = ["the traces diverge after 2 lines:", "    a", "    b", "  - c", "  + d"];
         assert_eq!(shown, expected);
     }
 }

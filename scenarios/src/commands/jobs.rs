@@ -1,13 +1,11 @@
-//! Several runs at the same time.
-//!
-//! Owns: the threads, and the order of what comes of them.
-//! Always holds: outcomes are heard in the order of their tasks, so that no report depends on how many jobs there were.
+//! Runs tasks on parallel threads and delivers their results in task order, so that reports do not depend on `--jobs`.
 
 use std::{collections::BTreeMap, sync::mpsc, thread};
 
 use parking_lot::Mutex;
 
-/// Does every task. After the first error of `hear`, those that have begun are the last.
+/// Runs `work` for every task on `jobs` threads and passes the results to `hear` in task order. Stops early if `hear`
+/// fails.
 pub(super) fn in_order<T: Sync, R: Send, E>(
     tasks: &[T],
     jobs: u32,

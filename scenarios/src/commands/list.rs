@@ -1,7 +1,4 @@
-//! `scenarios list`.
-//!
-//! Owns: the overview.
-//! Always holds: every file named is read; one that is no scenario is refused.
+//! `scenarios list`: prints an overview of scenarios. Fails if a named file is not a valid scenario.
 
 use serde_json::json;
 

@@ -1,6 +1,4 @@
-//! `scenarios completion` and `scenarios man`.
-//!
-//! Always holds: both are made from the definition of the command line, as `--help` is.
+//! `scenarios completion` and `scenarios man`. Both are generated from the clap definition, like `--help`.
 
 use std::{fs, path::Path};
 
@@ -11,7 +9,7 @@ use super::CommandFailed;
 use crate::{cli::Cli, report::Verdict};
 
 pub(super) fn completion(shell: Shell) -> Verdict {
-    // The library panics at a closed pipe, in words that `main` does not know.
+    // Use a buffer: on a closed pipe, `clap_complete` panics with a message that `main` does not recognize.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "scenarios", &mut script);
     print!("{}", String::from_utf8_lossy(&script));

@@ -1,7 +1,6 @@
-//! The commands.
+//! The implementation of each subcommand, from its options to its exit code.
 //!
-//! Owns: what each command does, from its options to its exit code.
-//! Always holds: input that cannot be understood ends with exit code 64 before anything runs.
+//! Invariant: invalid input exits with code 64 before anything runs.
 
 mod adapter;
 mod any_operator;
@@ -38,25 +37,25 @@ use crate::{
     stop_signal::StopSignal,
 };
 
-/// Why a command ended without a verdict.
+/// An error that ends a command without a verdict.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandFailed {
-    /// The input cannot be understood; the text is complete.
+    /// The input is invalid. Holds the complete message to print.
     #[error("{0}")]
     BadInput(String),
-    /// Something in the surroundings is in the way; the text is complete.
+    /// The environment prevents the command from running. Holds the complete message to print.
     #[error("{0}")]
     Cannot(String),
-    /// Another process did it, and ended like this.
-    #[error("another process has ended")]
+    /// The command ran in a child process, which exited with this code.
+    #[error("the command ran in a child process")]
     EndedElsewhere(ExitCode),
-    /// Somebody wanted it to end, and nothing was wrong by then.
+    /// A signal stopped the command before anything failed.
     #[error("stopped by {0}")]
     StoppedBy(StopSignal),
 }
 
 impl CommandFailed {
-    /// For what was tried before anything ran: the command line asks for what cannot be.
+    /// Turns an environment error into a bad-input error, for checks of the command line made before anything runs.
     fn into_bad_input(self) -> Self {
         match self {
             Self::Cannot(text) => Self::BadInput(text),
@@ -65,13 +64,13 @@ impl CommandFailed {
     }
 }
 
-/// Writes a file, and the folders above it: whoever waited for a result gets it. What was there stays until all of
-/// the new text is there, whenever somebody ends this program.
+/// Writes `text` to `path` atomically, creating parent directories. An interrupted write leaves the old contents
+/// intact.
 fn save(path: &Path, text: &str) -> io::Result<()> {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     fs::create_dir_all(folder)?;
     if path.exists() && !path.is_file() {
-        return fs::write(path, text); // Such as /dev/stdout.
+        return fs::write(path, text); // A special file such as /dev/stdout.
     }
     let mut file = tempfile::Builder::new().permissions(readable()).tempfile_in(folder)?;
     file.write_all(text.as_bytes())?;
@@ -79,15 +78,15 @@ fn save(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Like [`save`], with an error that names the file.
+/// Like [`write_atomically`], with an error that names the file.
 fn save_report(path: &Path, text: &str) -> Result<(), CommandFailed> {
     save(path, text).map_err(|error| {
         CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
     })
 }
 
-/// A path at which saving a scenario replaces no different file: `wanted`, or else the same name
-/// with `-2`, `-3` and so on.
+/// Returns a path at which saving `text` overwrites no different file: `wanted`, or the same name with `-2`, `-3` and
+/// so on.
 fn free_path(wanted: &Path, text: &str) -> PathBuf {
     let stem = wanted.file_stem().unwrap_or_default().to_string_lossy();
     let (mut path, mut number) = (wanted.to_owned(), 1);
@@ -99,12 +98,12 @@ fn free_path(wanted: &Path, text: &str) -> PathBuf {
     path
 }
 
-/// What a file that is simply written may be read by; the system takes its umask from it.
+/// Returns the permissions of an ordinary new file, before the umask is applied.
 fn readable() -> fs::Permissions {
     std::os::unix::fs::PermissionsExt::from_mode(0o666)
 }
 
-/// Does what the command line says.
+/// Runs the subcommand in `cli` and returns its exit code.
 #[must_use]
 pub fn execute(cli: Cli) -> ExitCode {
     Paint::choose(cli.color);
@@ -146,7 +145,10 @@ pub fn execute(cli: Cli) -> ExitCode {
 
 fn language() {
     let parts = [
-        (Place::Heading, "On top: comment lines (`# ...`) tell the story. Then:"),
+        (
+            Place::Heading,
+            "In the header, after comment lines (`# ...`) that describe the scenario:",
+        ),
         (Place::Step, "In a step:"),
         (Place::End, "After `finally`:"),
     ];
@@ -163,8 +165,8 @@ fn language() {
         "MEMBER is `the leader`, `a follower`, `a learner` or `member N`, counted from 0; so is PEER."
     );
     println!(
-        "It may be several, each hit by itself: `N followers`, `a majority` (with the leader), \
-         `a zone` (the leader's), `all members`."
+        "It may also be a group, in which each member is hit separately: `N followers`, `a \
+         majority` (with the leader), `a zone` (the leader's), `all members`."
     );
     println!(
         "`any member` is chosen by the seed; `the leader or any member` and the like fall back to it."

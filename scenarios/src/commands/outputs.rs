@@ -1,9 +1,7 @@
-//! The files that `run` is asked for.
+//! The output files of `scenarios run`: JUnit report, trace, client history and HTML pages.
 //!
-//! Owns: what is in each, after one run and after several.
-//! Always holds: a path that nothing can be written to is refused before anything runs; what came of
-//! each run is on disk when the next one begins.
-//! Deliberately does not know: how a report or a page looks.
+//! Invariants: unwritable paths are rejected before anything runs, and each result is on disk before the next run
+//! starts.
 
 use std::{
     collections::BTreeSet,
@@ -23,22 +21,22 @@ use crate::{
 
 pub(super) struct Outputs<'a> {
     options: &'a Run,
-    /// Where pages go, when there may be more than one.
+    /// The HTML pages, if `--html` has to hold more than one.
     pages: Option<Pages>,
     has_trace_of_a_failure: bool,
     /// The `--history` file, once the first run has ended.
     histories: Option<BufWriter<File>>,
-    /// The scenarios that were reported as having no history.
+    /// The scenarios for which the "no client operations" warning has been printed.
     without_history: BTreeSet<String>,
 }
 
-/// A page for each run that failed, and one that lists all runs.
+/// The HTML output for several runs: a page for each failed run, and an index of all runs.
 struct Pages {
     index: PathBuf,
     folder: PathBuf,
-    /// Where the index finds the folder.
+    /// The prefix of links from the index to the pages in `folder`.
     link: String,
-    /// The name of each run's page, if it has one.
+    /// The link to each run's page, if it has one.
     names: Vec<Option<String>>,
 }
 
@@ -66,7 +64,7 @@ impl<'a> Outputs<'a> {
         })
     }
 
-    /// Writes that there was no run, in place of what earlier ones have left.
+    /// Writes empty reports when there are no runs, replacing any left by earlier invocations.
     pub(super) fn none(&self) -> Result<(), CommandFailed> {
         if let Some(path) = &self.options.junit {
             write("junit", path, &junit::report(&[]))?;
@@ -106,7 +104,7 @@ impl<'a> Outputs<'a> {
         append().map_err(|error| failed("history", path, &error))
     }
 
-    /// Writes what there is after another run, the last of these.
+    /// Updates the output files after a run. `reports` covers all runs so far, with the new one last.
     pub(super) fn add(
         &mut self,
         reports: &[Report],
@@ -115,7 +113,7 @@ impl<'a> Outputs<'a> {
     ) -> Result<(), CommandFailed> {
         let Some(report) = reports.last() else { return Ok(()) };
         let has_failed = report.verdict != Verdict::Pass;
-        // Later runs do not hide the first that failed.
+        // Later runs must not overwrite the trace of the first failure.
         if let Some(path) = &self.options.trace
             && !self.has_trace_of_a_failure
         {
@@ -134,7 +132,8 @@ impl<'a> Outputs<'a> {
 }
 
 impl Pages {
-    /// A folder has its own index; beside an index of another name there is a folder.
+    /// Chooses the layout for `--html path`. A directory gets an `index.html`; an `.html` file becomes the index, with
+    /// a directory of the same name next to it.
     fn at(path: &Path) -> Self {
         let is_page = path.extension().is_some_and(|it| it == "html" || it == "htm");
         let folder = if is_page { path.with_extension("") } else { path.to_owned() };
@@ -172,7 +171,7 @@ fn can_be_written(path: &Path) -> std::io::Result<()> {
     if was_there { Ok(()) } else { fs::remove_file(path) }
 }
 
-/// Writes what an option asked for.
+/// Writes the output file of `--option`, and names that option in any error.
 pub(super) fn write(option: &str, path: &Path, text: &str) -> Result<(), CommandFailed> {
     save(path, text).map_err(|error| failed(option, path, &error))
 }

@@ -1,9 +1,9 @@
-//! `scenarios planted`.
+//! `scenarios planted`: mutation testing, which checks that the harness detects each planted operator bug.
 //!
-//! Owns: looking for each known-bad operator: first by the walk without faults, then by made-up
-//! scenarios, seed by seed, and where none of them shows it by the scenarios that come with the program.
-//! Always holds: a bug counts as found only where the good operator passes the same scenario with
-//! the same seed; what is not found is said.
+//! It tries the fault-free scaling scenario and generated scenarios, and then the built-in scenarios if neither detects
+//! the bug.
+//!
+//! Invariant: a bug only counts as detected if the unmodified operator passes the same scenario with the same seed.
 
 use std::{collections::BTreeMap, fs, time::Duration};
 
@@ -24,13 +24,13 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Smaller scenarios that are tried for one bug.
+/// The maximum number of smaller scenarios to try per bug.
 const SHRINK_BUDGET: u32 = 40;
 
-/// None is begun after this long: where members fail at TLS handshakes for minutes, a single one takes a minute.
+/// No shrink attempt starts after this time. One attempt can take a minute when members keep failing TLS handshakes.
 const SHRINK_FOR: Duration = Duration::from_secs(120);
 
-/// Made-up scenarios for each bug, where nobody says how many.
+/// The default number of generated scenarios to try per bug.
 const SEEDS: u64 = 30;
 
 pub(super) fn run(options: &Planted) -> Result<Verdict, CommandFailed> {
@@ -52,7 +52,7 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandFailed> {
         }
         scores.push(score);
         if let Some(path) = &options.card {
-            // After each: a card that takes long is not lost when something ends it.
+            // Write the score card after each bug, so that an interrupted search keeps its results.
             let page = card::page(&scores, PLANTS.len(), &command(options));
             fs::write(path, page).map_err(|error| {
                 let path = path.display();
@@ -65,7 +65,7 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandFailed> {
     Ok(if missed { Verdict::Liveness } else { Verdict::Pass })
 }
 
-/// Whether anything says what to look for, or what to make of it.
+/// Whether the options ask to search for bugs rather than just list them.
 fn is_search(options: &Planted) -> bool {
     let Planted { names, run, seeds, shard, card, json } = options;
     let is_said = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
@@ -77,8 +77,8 @@ fn list() {
     for plant in PLANTS.iter() {
         println!("{:<width$}  {}", plant.name, plant.story);
     }
-    println!("\nsee what one does: scenarios run walk-1-3-5-3-1 --planted NAME");
-    println!("look for them all: scenarios planted --run");
+    println!("\nsee the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
+    println!("search for all bugs: scenarios planted --run");
 }
 
 fn command(options: &Planted) -> String {
@@ -98,19 +98,19 @@ fn chosen(options: &Planted) -> Result<Vec<&'static Plant>, CommandFailed> {
     named.map_err(|text| CommandFailed::BadInput(format!("error: {text}")))
 }
 
-/// The good operator, for comparison.
+/// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
 struct Good {
     walk: Scenario,
     files: Vec<Entry>,
     kinds: Vec<Fault>,
-    /// Whether it passes, by run.
+    /// Whether the unmodified operator passes, cached by run number.
     passes: BTreeMap<u64, bool>,
 }
 
-/// Numbers of runs from here on are those of files.
+/// The run number of the first built-in scenario. Lower numbers are seeds of generated scenarios.
 const FILES: u64 = 1 << 32;
 
-/// A scenario that shows a bug.
+/// A scenario and seed that detect a planted bug.
 struct Shown {
     scenario: Scenario,
     seed: u64,
@@ -118,7 +118,8 @@ struct Shown {
 }
 
 impl Good {
-    /// Run 0 is the calm walk; run N is the made-up scenario of the Nth seed, and from [`FILES`] on that of a file.
+    /// Returns the scenario for a run number: 0 is the fault-free scaling scenario, N is generated from seed N, and
+    /// numbers from [`FIRST_BUILT_IN_RUN`] on are built-in scenarios.
     fn scenario(&self, run: u64) -> Scenario {
         if let Some(file) = run.checked_sub(FILES) {
             return self.files[file as usize].scenario.clone();
@@ -142,7 +143,7 @@ impl Good {
         let seconds = (wall_time() - began).as_secs_f64();
         let seeds = by_seed.as_ref().map(|shown| shown.seed);
         let found_by_walk = by_walk.is_some();
-        // The walk has no faults, so what it shows is small already.
+        // Prefer the scaling scenario: it has no faults, so it is already small.
         let shown = by_walk.or(by_seed).or(by_file);
         let smallest = shown.as_ref().map(|shown| smallest(shown, plant));
         let symptom = shown.map(|shown| shown.failed.symptom);

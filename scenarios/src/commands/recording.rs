@@ -1,7 +1,6 @@
-//! What is gathered of a run while it goes.
+//! Records the events of a run, to build its report and HTML timeline.
 //!
-//! Owns: its steps with their times on the wall, and what a picture needs.
-//! Always holds: a run that ends without a word still has the steps that came to their end.
+//! Invariant: the completed steps are kept even if the run crashes.
 
 use std::time::Duration;
 
@@ -22,8 +21,8 @@ pub(super) struct Recording {
 }
 
 impl Recording {
-    /// Keeps what an event tells, and puts the time on the wall into it: a world's own clock may be
-    /// virtual.
+    /// Records `event` and returns it. Adds the wall-clock duration to a finished step, because the world's clock may
+    /// be virtual.
     pub(super) fn add(&mut self, mut event: Event) -> Event {
         self.chronicle.hear(&event);
         match &mut event {
@@ -37,7 +36,7 @@ impl Recording {
         event
     }
 
-    /// When the last step that came to its end did so, in the world.
+    /// Returns the time, on the world's clock, at which the last completed step ended.
     pub(super) fn reached(&self) -> Duration {
         self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took)
     }
@@ -65,7 +64,7 @@ impl Recording {
         }
     }
 
-    /// The page with a picture.
+    /// Renders the run's HTML report with its timeline.
     pub(super) fn page(&self, report: &Report, scenario: &Scenario) -> String {
         page(report, scenario, &self.chronicle)
     }

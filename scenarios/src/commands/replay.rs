@@ -1,9 +1,7 @@
-//! `scenarios replay`.
+//! `scenarios replay`: extracts a reproduce command from a line, saved output, a report or a scenario file, and runs
+//! it.
 //!
-//! Owns: finding the command in a line, in saved output, in a report or in a scenario file.
-//! Always holds: what runs is exactly the command that was found; when the record has a trace hash,
-//! the new one is compared with it.
-//! Deliberately does not know: how the command runs.
+//! If the source includes a trace hash, the new run's hash is compared with it.
 
 use std::path::Path;
 
@@ -19,7 +17,7 @@ use crate::{
     text,
 };
 
-/// What a record says.
+/// The reproduce command of an earlier run, and its trace hash if known.
 #[derive(Debug, PartialEq, Eq)]
 struct Recorded {
     line: String,
@@ -48,14 +46,14 @@ pub(super) fn replay(options: &Replay) -> Result<Verdict, CommandFailed> {
     }
 }
 
-/// What to say when a run is not the one that was recorded.
+/// Returns an error message if both trace hashes are known and differ.
 fn difference(recorded: Option<&str>, now: Option<&str>) -> Option<String> {
     let (recorded, now) = (recorded?, now?);
     (recorded != now).then(|| {
         format!(
-            "error: the record has trace {recorded}, and this run has {now}\n  either this is \
-             another build than the one that made the record, or something besides the seed \
-             decides: `scenarios check-determinism` tells"
+            "error: the recorded trace hash is {recorded}, but this run's is {now}\n  either \
+             the recording was made by another build, or the run is nondeterministic: check with \
+             `scenarios check-determinism`"
         )
     })
 }
@@ -68,7 +66,7 @@ fn recorded(what: &str) -> Result<Recorded, CommandFailed> {
         CommandFailed::BadInput(format!("error: failed to read {what}: {error}"))
     })?;
     if parse(&text).is_ok() {
-        // The file says with which seed.
+        // The scenario file contains its own seed.
         let words = ["scenarios", "run", what].map(str::to_owned);
         return Ok(Recorded { line: reproduce::join(&words), trace_hash: None });
     }
@@ -82,7 +80,7 @@ fn refuse(what: &str) -> CommandFailed {
     ))
 }
 
-/// The first run that did not pass, or else the first.
+/// Extracts the first run that did not pass from a JSON report, or the first run if all passed.
 fn in_report(text: &str) -> Option<Recorded> {
     let document: Value = serde_json::from_str(text).ok()?;
     let Some(runs) = document["runs"].as_array() else {
@@ -96,7 +94,7 @@ fn in_report(text: &str) -> Option<Recorded> {
     })
 }
 
-/// The first line in a search's report that gives a run again.
+/// Returns the first reproduce command in the JSON report of a fuzzing campaign.
 fn reproducing(value: &Value) -> Option<&str> {
     let own = value["reproduce"].as_str().filter(|line| is_a_run(line));
     own.or_else(|| match value {
@@ -106,7 +104,7 @@ fn reproducing(value: &Value) -> Option<&str> {
     })
 }
 
-/// The first run that did not pass, or else the last. CI systems write the time before each line.
+/// Extracts the first run that did not pass from text output, or the last run if all passed. Ignores CI timestamps.
 fn in_text(text: &str) -> Option<Recorded> {
     let (mut passed, mut last) = (true, None);
     for line in text.lines() {
@@ -114,11 +112,11 @@ fn in_text(text: &str) -> Option<Recorded> {
         if let Some(verdict) = line.split_whitespace().next() {
             let is_verdict = |it: &Verdict| it.to_string().to_uppercase() == verdict;
             let failed = Verdict::FAILED.iter().chain([&Verdict::Undecided]).any(is_verdict);
-            // A summary names nothing in bold but failures.
+            // In a Markdown summary, only failures are in bold.
             let failed = failed || verdict.starts_with("**");
             passed = (passed || is_verdict(&Verdict::Pass)) && !failed;
         }
-        // In a JUnit report it is the last line of a failure.
+        // In a JUnit report, the reproduce command is the last line of a failure.
         let (line, ends_a_failure) =
             line.split_once("</").map_or((line, false), |(line, _)| (line, true));
         passed &= !ends_a_failure;
@@ -138,7 +136,7 @@ fn in_text(text: &str) -> Option<Recorded> {
     Some(Recorded { line: unescape(&last?), trace_hash: None })
 }
 
-/// What XML writes for the characters that it needs for itself.
+/// Decodes the XML entities that a JUnit report uses.
 fn unescape(line: &str) -> String {
     let plain = line.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"");
     plain.replace("&amp;", "&")
@@ -156,7 +154,7 @@ fn is_a_run(line: &str) -> bool {
     matches!(&words[..], [program, command, _, ..] if program == "scenarios" && command == "run")
 }
 
-/// The options of a `scenarios run` line.
+/// Parses a `scenarios run` command line into its options.
 pub(super) fn command(line: &str) -> Result<crate::cli::Run, CommandFailed> {
     let words = reproduce::split(line)
         .map_err(|why| CommandFailed::BadInput(format!("error: {why}: {line}")))?;
@@ -244,7 +242,7 @@ mod tests {
         assert!(told.contains("00ff") && told.contains("00fe"));
         assert_eq!(difference(Some("00ff"), Some("00ff")), None);
         assert_eq!(difference(None, Some("00ff")), None);
-        assert_eq!(difference(Some("00ff"), None), None, "a world in real time");
+        assert_eq!(difference(Some("00ff"), None), None, "a real-time world has no trace hash");
     }
 
     #[test]

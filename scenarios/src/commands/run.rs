@@ -1,9 +1,7 @@
-//! `scenarios run`.
+//! `scenarios run`: runs scenarios with their seeds and produces reports.
 //!
-//! Owns: from scenarios and seeds to reports.
-//! Always holds: every scenario is read before the first one runs; each report carries the command
-//! that gives it again; a panic in a run is a verdict, not the end of the program.
-//! Deliberately does not know: worlds and outputs; it brings them together.
+//! Invariants: all scenarios are parsed before the first one runs. Every report includes its reproduce command. A panic
+//! in a run becomes a crash verdict and does not end the program.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -38,7 +36,7 @@ pub(super) fn run(options: &Run) -> Result<Verdict, CommandFailed> {
     publish(options, &reports)
 }
 
-/// Prints the document for machines, and gives the worst verdict.
+/// Prints the JSON report if `--json` is set, and returns the worst verdict.
 pub(super) fn publish(options: &Run, reports: &[Report]) -> Result<Verdict, CommandFailed> {
     if options.json {
         let document = json::document(reports).map_err(|error| {
@@ -49,7 +47,7 @@ pub(super) fn publish(options: &Run, reports: &[Report]) -> Result<Verdict, Comm
     Ok(reports.iter().fold(Verdict::Pass, |worst, report| worst.worse(report.counted())))
 }
 
-/// Runs everything that the options ask for.
+/// Runs every scenario and seed that the options select, and returns their reports.
 pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
     let mut entries = entries(options)?;
     check(options)?;
@@ -58,7 +56,7 @@ pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
     let runs = share(options, plan(options, &entries)?);
     let mut outputs = Outputs::begin(options, runs.len() > 1)?;
     if runs.is_empty() {
-        eprintln!("share {}/{} has none of the runs", options.shard.index + 1, options.shard.of);
+        eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);
         outputs.none()?;
     }
     let ground = any_operator::enter(options, adapter.as_ref())?;
@@ -96,7 +94,7 @@ pub(super) fn reports(options: &Run) -> Result<Vec<Report>, CommandFailed> {
     Ok(reports)
 }
 
-/// A run that is to be made.
+/// A scenario to run, with its seed and planted bug.
 #[derive(Clone, Copy)]
 struct Planned<'a> {
     entry: &'a Entry,
@@ -104,15 +102,15 @@ struct Planned<'a> {
     planted: Option<&'static Plant>,
 }
 
-/// Each scenario with each seed: as the command line says, or else as the file does.
+/// Returns a run for each scenario and seed. Command-line options override the scenario file's seed and planted bug.
 fn plan<'a>(options: &Run, entries: &'a [Entry]) -> Result<Vec<Planned<'a>>, CommandFailed> {
     let mut runs = Vec::new();
     for entry in entries {
         let first = seed_of(options.seed, entry);
         let planted = planted_of(options.planted, entry)?;
         if planted.is_some() && options.world != WorldKind::Sim {
-            let text = "error: bugs are planted in `--world sim` only: elsewhere the operator's calls \
-                        are its own";
+            let text = "error: planted bugs require `--world sim`: other worlds cannot alter the \
+                 operator's calls";
             return Err(CommandFailed::BadInput(text.to_owned()));
         }
         let seeds = first..=first.saturating_add(options.seeds - 1);
@@ -136,7 +134,7 @@ pub(super) fn planted_of(
     Ok(given.or(named?))
 }
 
-/// Those of this share.
+/// Returns the runs that belong to this shard.
 fn share<'a>(options: &Run, runs: Vec<Planned<'a>>) -> Vec<Planned<'a>> {
     let (index, of) = (options.shard.index as usize, options.shard.of as usize);
     runs.into_iter().skip(index).step_by(of).collect()
@@ -152,27 +150,30 @@ fn entries(options: &Run) -> Result<Vec<Entry>, CommandFailed> {
     found.map_err(|error| CommandFailed::BadInput(error.to_string()))
 }
 
-/// What options do not go together.
+/// Rejects incompatible combinations of options.
 fn check(options: &Run) -> Result<(), CommandFailed> {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
     let text = if options.etcd.is_some() && !process {
-        "--etcd is the program that `--world process` runs; for other worlds say --etcd-version"
+        "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
     } else if options.etcd_version.is_some() && process {
-        "--etcd-version is for other worlds; `--world process` runs the etcd that --etcd names"
+        "--etcd-version does not apply to `--world process`, which runs the binary given by --etcd"
     } else if options.world != WorldKind::Sim && (options.jobs > 1 || options.timeout.is_some()) {
-        "--jobs and --timeout are for `--world sim`: elsewhere a run takes the time that its file gives it"
+        "--jobs and --timeout require `--world sim`: other worlds run in real time, within the \
+         scenario's own limits"
     } else if options.page.is_some() && options.seeds > 1 {
-        "--page is about one seed"
+        "--page requires a single seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
-        "`--world process` runs one scenario at a time, once: real time is not told by a seed"
+        "`--world process` runs one scenario at a time, once: a seed does not determine \
+         real-time behaviour"
     } else if kube && options.trace.is_some() {
-        "`--world kube` keeps no trace: the requests of a real cluster are not seen from outside"
+        "`--world kube` keeps no trace: the requests in a real cluster cannot be recorded; \
+         remove --trace"
     } else if !kube && options.any.adapter.is_none() && !options.kube.words().is_empty() {
         let words = options.kube.words();
-        let or = if words[0] == "--operator" { ", or goes with --adapter" } else { "" };
+        let or = if words[0] == "--operator" { " or --adapter" } else { "" };
         return Err(CommandFailed::BadInput(format!(
-            "error: {} is for `--world kube`{or}",
+            "error: {} requires `--world kube`{or}",
             words[0]
         )));
     } else {
@@ -181,10 +182,10 @@ fn check(options: &Run) -> Result<(), CommandFailed> {
     Err(CommandFailed::BadInput(format!("error: {text}")))
 }
 
-/// A run that is over.
+/// The report and recorded data of a finished run.
 struct Played {
     report: Report,
-    /// The scenario as it ran.
+    /// The scenario that actually ran, after adapter and version overrides.
     scenario: Scenario,
     recording: Recording,
     trace: Vec<String>,

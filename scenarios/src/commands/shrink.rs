@@ -1,8 +1,6 @@
-//! `scenarios shrink`.
+//! `scenarios shrink`: minimizes a failing scenario.
 //!
-//! Owns: making a failing file smaller.
-//! Always holds: the file that is written fails like the one that was read, also when somebody ends
-//! the search.
+//! Invariant: the output fails in the same way as the input, even if shrinking is interrupted.
 
 use std::time::Duration;
 
@@ -25,7 +23,7 @@ use crate::{
     stop_signal,
 };
 
-/// Tries between two lines of progress in a log.
+/// The number of shrink attempts between progress lines when standard error is not a terminal.
 const TOLD_EVERY: u32 = 5;
 
 pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
@@ -38,15 +36,15 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
         let text = format!("error: {} passes with seed {seed}", entry.name);
         return Err(CommandFailed::BadInput(text));
     }
-    eprintln!("it fails: {}", failed.reason.as_deref().unwrap_or_default());
-    eprintln!("making it smaller, for {} at most", options.lasting);
-    // Without it a signal ends the search without a result.
+    eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
+    eprintln!("shrinking for at most {}", options.lasting);
+    // Without a handler, a signal ends the search with no result.
     let _ = stop_signal::listen();
     let time = options.lasting.duration();
     let limits = Limits { tries: options.budget, time, run: Duration::MAX };
     let mut progress = Progress::on_stderr();
     let mut tell = |tried: u32, smallest: &_| {
-        let line = format!("{tried} tried, {} faults left", faults(smallest));
+        let line = format!("{tried} smaller scenarios tried, {} faults left", faults(smallest));
         progress.show(&line);
         if !progress.is_seen() && tried.is_multiple_of(TOLD_EVERY) {
             eprintln!("{line}");
@@ -56,11 +54,13 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
     let smallest = make_smaller(&entry.scenario, &failed, &limits, &arguments, &mut tell);
     progress.clear();
     let smallest = smallest.map_err(|why| {
-        CommandFailed::Cannot(format!("error: failed to start another process: {why}"))
+        CommandFailed::Cannot(format!("error: failed to start a worker process: {why}"))
     })?;
     match smallest.tried {
-        0 => eprintln!("nothing was tried: without any one line, a right operator might fail too"),
-        tried => eprintln!("the smallest of {tried} that were tried"),
+        0 => {
+            eprintln!("nothing to shrink: removing any line could make a correct operator fail too")
+        }
+        tried => eprintln!("this is the smallest failing scenario after {tried} attempts"),
     }
     match &options.out {
         None => print!("{}", smallest.scenario),

@@ -1,9 +1,8 @@
-//! `scenarios sweep`.
+//! `scenarios sweep`: runs a scenario once per fault injection point, either around each operator write or at a fixed
+//! interval.
 //!
-//! Owns: one run for every place where a fault could hit a scenario: before and after each write of
-//! the operator, or every so often.
-//! Always holds: no place is left out; each failure is written down as a file that fails alone, but
-//! for objects that came and went more often than in a calm run: only a sweep has one to compare with.
+//! Each failure is saved as a scenario file that fails by itself. The exception is excess object churn, which only a
+//! sweep can detect because it compares with a fault-free run.
 
 use std::time::Duration;
 
@@ -42,7 +41,8 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandFailed> {
     if strikes.is_empty() {
         let took = seconds(Duration::from_millis(calm.world_ms));
         let text = format!(
-            "error: {} is over after {took}, and nothing would be hit: choose a shorter --every",
+            "error: {} ends after {took}, before the first fault would be injected: choose a \
+             shorter --every",
             entry.name
         );
         return Err(CommandFailed::BadInput(text));
@@ -70,7 +70,7 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandFailed> {
             println!("{strike}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
-                println!("  more often than in a calm run: {what}");
+                println!("  more often than in a fault-free run: {what}");
             }
             println!("  reproduce: {}", keep(options, &entry, index, &struck)?);
         }
@@ -87,12 +87,12 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandFailed> {
     Ok(worst)
 }
 
-/// Whether it leaves pods, members and nodes alone: then the same objects come and go as in calm.
+/// Whether the fault only affects the operator or the API server, so that object churn should match a fault-free run.
 fn is_of_the_operator(fault: &Fault) -> bool {
     matches!(fault.row().place, Place::Operator | Place::ApiServer)
 }
 
-/// Before and after every write of a calm run.
+/// Returns faults that kill the operator before and after each of its first `writes` writes.
 fn crashes(writes: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(writes).unwrap_or(u32::MAX);
     let deaths: Vec<Fault> = Fault::kinds().into_iter().filter(|it| it.call().is_some()).collect();
@@ -103,7 +103,7 @@ fn crashes(writes: u64) -> Vec<ScheduledFault> {
     strikes.collect()
 }
 
-/// The fault once every so often, over the time that a calm run takes.
+/// Parses the fault sentence `text` and schedules it at each multiple of `every` within `took`.
 fn everywhere(
     text: &str,
     every: Span,
@@ -113,11 +113,13 @@ fn everywhere(
     let read = matching::read(&line, sentence::Place::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
     else {
-        let text = format!("error: `{text}` is no fault; see `scenarios language`");
+        let text = format!("error: `{text}` is not a fault; see `scenarios language`");
         return Err(CommandFailed::BadInput(text));
     };
     if trigger != Trigger::Now {
-        let text = format!("error: the sweep says when faults come: write `{fault}` alone");
+        let text = format!(
+            "error: the sweep chooses when to inject the fault: write `{fault}` without a trigger"
+        );
         return Err(CommandFailed::BadInput(text));
     }
     let every = every.duration().as_millis();
@@ -128,11 +130,11 @@ fn everywhere(
     Ok(times.collect())
 }
 
-/// The scenario with the strike at its beginning.
+/// Returns `scenario` with the fault inserted at the start of its first step.
 fn with(scenario: &Scenario, strike: ScheduledFault) -> Scenario {
     let mut struck = scenario.clone();
     if let Some(step) = struck.steps.first_mut() {
-        // Members can be hit only once there is a cluster.
+        // A fault that targets a member has to come after the cluster's creation.
         let after = usize::from(strike.fault.target().is_some());
         let at = after.min(step.instructions.len());
         step.instructions.insert(at, Instruction::Do(Action::Strike(strike)));

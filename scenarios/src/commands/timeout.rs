@@ -1,8 +1,7 @@
-//! A simulation with a limit on the wall.
+//! Runs a simulation with a wall-clock timeout.
 //!
-//! Owns: giving up on it.
-//! Always holds: the caller goes on in time. The simulation ends at its next event; one that has none any more keeps its
-//! thread until the program ends.
+//! The caller always returns on time. A timed-out simulation stops at its next event; if it emits none, its thread
+//! leaks until the program exits.
 
 use std::{
     panic::resume_unwind,
@@ -20,11 +19,11 @@ use crate::{
     worlds::sim,
 };
 
-/// Runs it as [`sim::run`] does; one that takes too long has crashed.
+/// Like [`sim::run`], but reports a crash if the run takes longer than `limit` in wall-clock time.
 pub(super) fn within(limit: Span, request: Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
     let (told, heard) = mpsc::channel();
     let running = thread::spawn(move || {
-        // Unlike a panic, this prints nothing.
+        // After a timeout, stop with `resume_unwind`: unlike `panic!`, it prints nothing.
         sim::run(&request, &mut |event| {
             told.send(event).unwrap_or_else(|_| resume_unwind(Box::new(())))
         })
@@ -44,6 +43,7 @@ pub(super) fn within(limit: Span, request: Request, tell: Tell<'_>) -> Result<Ra
             }
         }
     }
-    let why = format!("the run did not end within {limit} on the wall; --timeout gives it more");
+    let why =
+        format!("the run did not finish within {limit} of wall-clock time; increase --timeout");
     Ok(Ran::crashed(why, reached))
 }

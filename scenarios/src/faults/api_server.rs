@@ -1,6 +1,4 @@
-//! Faults of Kubernetes' API.
-//!
-//! Always holds: the objects that the API server stores stay as they are.
+//! Faults of the Kubernetes API server: outages, latency, rejected requests and stale reads.
 
 use std::{
     sync::{
@@ -19,7 +17,7 @@ use simulator::{
 use super::{Place, Row, USUAL, at_once, older_crd, operator::lay_off};
 use crate::world::{Done, READ_THE_PAST, Strike, lacks, refuse};
 
-/// How much later a slow API server answers.
+/// The latency that a slow API server adds to each response.
 const SLOWER: Duration = Duration::from_secs(2);
 
 const OF_THE_API_SERVER: Row = Row { place: Place::ApiServer, ..USUAL };
@@ -33,19 +31,19 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "freeze the API server for <duration>",
-        cause: "a control plane without quorum of its own, or out of memory",
+        cause: "a control plane that has lost its own etcd quorum, or is out of memory",
         begin: |it| it.world.freeze_api_server(it),
         ..OF_THE_API_SERVER
     },
     Row {
         words: "slow down the API server for <duration>",
-        cause: "an overloaded control plane: every answer takes 2 s longer",
+        cause: "an overloaded control plane: every response takes 2 s longer",
         begin: |it| at_once(rule(it, |_, _| Some(Ruling::Late(SLOWER)))),
         ..OF_THE_API_SERVER
     },
     Row {
         words: "slow down the API server by <delay> for <duration>",
-        cause: "an overloaded control plane: every answer to the operator takes so much longer",
+        cause: "an overloaded control plane: every response to the operator is delayed by this much",
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
@@ -55,28 +53,30 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "let the API server refuse writes for <duration>",
-        cause: "Kubernetes' own etcd without space: no write of the operator is taken, nor of simulated controllers",
+        cause: "Kubernetes' own etcd is out of space: all writes of the operator and of simulated \
+             controllers are rejected",
         begin: |it| at_once(refuse_all(it, Outage::Storage)),
         ..OF_THE_API_SERVER
     },
     Row {
         words: "let the API server refuse some writes for <duration>",
-        cause: "one of two API servers that cannot write: every other write of the operator",
+        cause: "one of two API servers cannot write: every second write of the operator is rejected",
         begin: |it| {
             at_once(rule(it, |call, odd| (odd && call.writes).then(|| refusal(Outage::Storage))))
         },
         ..OF_THE_API_SERVER
     },
-    // The operator goes on to lead, and tries again and again.
+    // Lease writes still succeed, so the operator stays the leader and keeps retrying.
     Row {
         words: "let a webhook refuse writes for <duration>",
-        cause: "a webhook that is down: no write of simulated controllers is taken, nor of the operator but for its Lease",
+        cause: "an admission webhook is down: writes of simulated controllers and of the operator \
+             are rejected, except to its Lease",
         begin: |it| at_once(refuse_all(it, Outage::Webhook)),
         ..OF_THE_API_SERVER
     },
     Row {
         words: "let the API server see conflicts for <duration>",
-        cause: "somebody else who writes the same objects: every other write of the operator",
+        cause: "another client writes the same objects: every second write of the operator conflicts",
         begin: |it| {
             at_once(rule(it, |call, odd| {
                 let message = "the object has been modified";
@@ -87,7 +87,8 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "let the API server throttle for <duration>",
-        cause: "priority and fairness under load: every other request of the operator",
+        cause: "API Priority and Fairness under load: every second request of the operator is \
+             throttled",
         begin: |it| {
             at_once(rule(it, |_, odd| odd.then(|| refuse(429, "TooManyRequests", "slow down"))))
         },
@@ -95,24 +96,25 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "lose answers of the API server for <duration>",
-        cause: "a load balancer that drops connections: every other write happens without an answer",
+        cause: "a load balancer drops connections: every second write succeeds, but its response \
+             is lost",
         begin: |it| {
             at_once(rule(it, |call, odd| (odd && call.writes).then_some(Ruling::LoseAnswer)))
         },
         ..OF_THE_API_SERVER
     },
-    // What happens meanwhile is told afterwards, or by a new list.
+    // Changes made in the meantime are delivered afterwards, or by a relist.
     Row {
         words: "silence the watches for <duration>",
-        cause: "a watch cache that lags behind; only the last state is seen",
+        cause: "a lagging watch cache: the operator only sees the final state",
         begin: |it| at_once(silence(it)),
         ..OF_THE_API_SERVER
     },
-    // In the middle of it the operator is started anew, and from then on reads what was true when it began. What it
-    // writes reaches the living API server.
+    // Halfway through, the operator restarts and reads the state from when the fault began. Its writes still go to the
+    // live API server.
     Row {
         words: "restart the operator on a stale API server for <duration>",
-        cause: "several API servers, one of them behind: time travel (Sieve, OSDI 2022)",
+        cause: "one of several API servers lags behind: time travel (Sieve, OSDI 2022)",
         meets: |_| Some(READ_THE_PAST.to_owned()),
         begin: |it| Box::pin(go_back(it)),
         ..OF_THE_API_SERVER
@@ -133,7 +135,8 @@ fn refusal(outage: Outage) -> Ruling {
     refuse(refusal.code, refusal.reason, &refusal.message)
 }
 
-/// The user is spared: a story has to go on as it is written.
+/// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
+/// scenario can continue.
 fn refuse_all(it: &Strike, outage: Outage) -> Done {
     rule(it, move |call, _| {
         let is_spared = outage == Outage::Webhook && call.name.ends_with(" leases");
@@ -172,7 +175,7 @@ async fn go_back(it: &Strike) -> Done {
         tokio::time::sleep(lasts / 2).await;
         if !is_over.load(Relaxed) {
             reads.read_from(Some(server));
-            // A simulated operator can be killed.
+            // Ignore the result: killing a simulated operator always succeeds.
             let _ = world.kill_operator().await;
         }
     });

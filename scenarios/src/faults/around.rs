@@ -1,6 +1,6 @@
-//! Faults of what everybody shares: DNS, the image registry, the store of backups, elections, and tools that tidy up.
+//! Faults of shared infrastructure: DNS, the image registry, the backup store, etcd elections and GitOps pruning.
 //!
-//! Always holds: each ends, and leaves no damage of its own behind.
+//! Invariant: each fault is temporary and causes no permanent damage by itself.
 
 use std::{
     future::Future,
@@ -14,7 +14,7 @@ use std::{
 use super::{Place, Row, USUAL, at_once, election_storm, pruning};
 use crate::world::{Done, Strike};
 
-/// Between two deeds of somebody who goes on.
+/// The interval between the actions of a repeating fault.
 pub(super) const EVERY: Duration = Duration::from_millis(500);
 
 const OF_EVERYBODY: Row = Row { place: Place::Around, ..USUAL };
@@ -22,47 +22,47 @@ const OF_EVERYBODY: Row = Row { place: Place::Around, ..USUAL };
 pub(super) static ROWS: &[Row] = &[
     Row {
         words: "keep moving the leader for <duration>",
-        cause: "heartbeats that come late: slow disks, starved CPUs; twice a second",
+        cause: "late heartbeats from slow disks or starved CPUs: the leader changes twice a second",
         is_expensive: true,
         begin: |it| at_once(election_storm::begin(it)),
         ..OF_EVERYBODY
     },
     Row {
         words: "let DNS fail for <duration>",
-        cause: "cluster DNS that is overloaded or being rolled",
+        cause: "cluster DNS is overloaded or being restarted",
         begin: |it| at_once(fail_names(it)),
         ..OF_EVERYBODY
     },
     Row {
         words: "take the image registry away for <duration>",
-        cause: "a registry that is down, or limits pulls",
+        cause: "a registry outage or pull rate limit",
         begin: |it| at_once(take_registry_away(it)),
         ..OF_EVERYBODY
     },
     Row {
         words: "take the store of backups away for <duration>",
-        cause: "a store that is restarted, or lets nobody in for a while",
+        cause: "the backup store restarts, or temporarily rejects all requests",
         begin: |it| at_once(it.pods().map(|pods| switch(it, &pods.store.away))),
         ..OF_EVERYBODY
     },
-    // Each snapshot is on its way to or from it for more than a minute.
+    // Every snapshot upload or download takes more than a minute.
     Row {
         words: "slow down the store of backups for <duration>",
-        cause: "a database of many gigabytes, or a thin line: a snapshot takes more than a minute",
+        cause: "a very large database or a slow link: transferring a snapshot takes more than a minute",
         begin: |it| at_once(it.pods().map(|pods| switch(it, &pods.store.slow))),
         ..OF_EVERYBODY
     },
     Row {
         words: "let a tool prune what is not in git for <duration>",
-        cause: "Argo CD with `prune` and `selfHeal`: it knows its own by a label",
+        cause: "Argo CD with `prune` and `selfHeal`, which tracks its resources by a label",
         is_expensive: true,
         begin: |it| at_once(pruning::begin(it)),
         ..OF_EVERYBODY
     },
-    // Clients are no part of a world: whoever runs them sets their pace while this lasts.
+    // Clients are not part of a world, so the scenario runner changes their rate while this fault lasts.
     Row {
         words: "multiply the traffic by <factor> for <duration>",
-        cause: "a batch job, or clients that all come back at once",
+        cause: "a batch job, or all clients reconnecting together",
         is_expensive: true,
         is_drawn: false,
         ..OF_EVERYBODY
@@ -89,7 +89,7 @@ fn switch(it: &Strike, trouble: &Arc<AtomicBool>) {
     it.ends_by(move || trouble.store(false, Relaxed));
 }
 
-/// Has somebody on the user's machine do something again and again, until it is over.
+/// Runs `once` repeatedly on the user's host until the fault ends.
 pub(super) fn go_on<F>(it: &Strike, once: impl Fn() -> F + Send + Sync + 'static) -> Done
 where
     F: Future<Output = ()> + Send + 'static,

@@ -1,6 +1,4 @@
-//! An election storm: leadership that does not stay.
-//!
-//! Always holds: it asks etcd to move the leader on and does nothing else.
+//! The election storm fault: repeatedly transfers etcd leadership with `MoveLeader`, and changes nothing else.
 
 use std::sync::Arc;
 
@@ -31,14 +29,14 @@ pub(super) fn begin(it: &Strike) -> Done {
     go_on(it, move || {
         let storm = Arc::clone(&storm);
         async move {
-            // A member that is gone or in an election of its own leads to the next try.
+            // If the leader is gone or an election is in progress, try again in the next round.
             let _ = timeout(EVERY, storm.move_leader()).await;
         }
     })
 }
 
 impl Storm {
-    /// The leader hands over to the voter with the next higher ID.
+    /// Transfers leadership to the voter with the next higher ID, wrapping around.
     async fn move_leader(&self) -> Option<()> {
         let (kube, namespace, cluster) = (self.world.kube(), &self.namespace, &self.cluster);
         let (_, way) =

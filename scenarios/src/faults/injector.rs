@@ -1,8 +1,6 @@
-//! Begins faults and ends them.
+//! Starts and ends faults, and tracks the active ones.
 //!
-//! Owns: what is wrong at the moment.
-//! Always holds: what has an end is known before it begins, and stays known until it is mended.
-//! Deliberately does not know: when faults come and go, and how any of them is done.
+//! Invariant: a fault is tracked from before it starts until it has been undone.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,19 +11,19 @@ use simulator::determinism::Seed;
 use super::{Fault, Place, World};
 use crate::world::{Done, Strike, WorldFailed};
 
-/// Time that an operator may need to see again what is true: its watches are tried again after at
-/// most eight seconds; then comes a look, which may wait for silent members.
+/// How long the operator's view may stay stale after a fault ends. Its watches retry within 8 s, and its next
+/// observation may wait for unresponsive members.
 const SEES_AGAIN: Duration = Duration::from_secs(15);
 
-/// Breaks a world, and mends it.
+/// Injects faults into a world and undoes them.
 pub struct Injector {
     world: Arc<dyn World>,
     namespace: String,
-    /// What is to be undone, oldest first.
+    /// The active faults that still have to be undone, oldest first.
     open: Mutex<Vec<(Fault, Arc<Strike>)>>,
-    /// Until when the operator may still be blind from what has ended.
+    /// The time until which the operator's view may still be stale from a fault that has ended.
     blind_until: Mutex<Duration>,
-    /// How many faults of each kind have begun.
+    /// The number of faults started so far, by kind.
     begun: Mutex<BTreeMap<String, u64>>,
 }
 
@@ -37,7 +35,7 @@ impl Injector {
         Arc::new(Self { world, namespace, open, blind_until, begun })
     }
 
-    /// The seed for the choices of the next fault of this kind.
+    /// Returns the seed for the random choices of the next fault of this kind.
     fn next_seed(&self, fault: &Fault) -> Seed {
         let mut begun = self.begun.lock();
         let count = begun.entry(fault.kind()).or_default();
@@ -45,10 +43,10 @@ impl Injector {
         fault.seed(self.world.seed(), *count)
     }
 
-    /// Begins a fault around this cluster. `victim` is whom it hits, for those that hit a member.
+    /// Injects `fault` for `cluster`. `victim` is the targeted member, if the fault has one.
     ///
     /// # Errors
-    /// [`WorldFailed::CannotDo`] when this world cannot do that.
+    /// [`WorldFailed::CannotDo`] if this world does not support the fault.
     pub async fn begin(
         self: &Arc<Self>,
         cluster: &str,
@@ -68,21 +66,21 @@ impl Injector {
         if is_refused || !strike.has_an_end() {
             self.open.lock().retain(|(_, it)| !Arc::ptr_eq(it, &strike));
         } else if fault.row.place == Place::ApiServer && !self.world.patience().is_zero() {
-            // Who asked for it may be waiting for an answer of the API server when it is to end.
+            // End the fault from a separate task: the caller may be blocked on the API server when it is due to end.
             let injector = Arc::clone(self);
             tokio::spawn(async move {
                 tokio::time::sleep(strike.lasts).await;
-                // When it fails, so does the attempt to mend everything at the end, which tells.
+                // If this fails, the cleanup at the end of the run fails too and reports it.
                 let _ = injector.end(&fault, None).await;
             });
         }
         begun.map_err(|failed| self.name(failed, &fault))
     }
 
-    /// Ends a fault that lasts, or that waits for a call.
+    /// Ends a fault that has a duration or that waits for an operator call.
     ///
     /// # Errors
-    /// When the world cannot be mended.
+    /// Fails if the fault cannot be undone.
     pub async fn end(&self, fault: &Fault, victim: Option<&Victim>) -> Done {
         let whom = victim.cloned().unwrap_or_default();
         let is_it = |(it, strike): &mut (Fault, Arc<Strike>)| it == fault && strike.victim == whom;
@@ -100,7 +98,7 @@ impl Injector {
         Ok(())
     }
 
-    /// Undoes everything that is not undone yet, and tells what could not be.
+    /// Undoes all active faults, newest first, and returns a message for each one that could not be undone.
     pub async fn mend_everything(&self) -> Vec<String> {
         let open = std::mem::take(&mut *self.open.lock());
         let mut failed = Vec::new();
@@ -112,7 +110,7 @@ impl Injector {
         failed
     }
 
-    /// Whether the operator cannot work at the moment, or can only see what was.
+    /// Whether the operator is currently down, impaired by a fault, or may still have a stale view from one.
     #[must_use]
     pub fn hinder_the_operator(&self) -> bool {
         let is_hindered = self.open.lock().iter().any(|(fault, _)| fault.hinders_the_operator());
@@ -127,7 +125,7 @@ impl Injector {
         }
     }
 
-    /// A refusal that names the fault.
+    /// Adds the world's name and the fault's sentence to a `CannotDo` error.
     fn name(&self, failed: WorldFailed, fault: &Fault) -> WorldFailed {
         match failed {
             WorldFailed::CannotDo { what: hint, .. } => {

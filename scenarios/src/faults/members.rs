@@ -1,6 +1,6 @@
-//! Faults of members that live.
+//! Faults of running etcd members: pauses, network partitions, latency, and slow or full disks.
 //!
-//! Always holds: each ends, and leaves no damage of its own behind; what was on a disk is there.
+//! Invariant: each fault is temporary and loses no data that was on disk.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use simulator::etcd::Disk;
 use super::{Row, USUAL, at_once};
 use crate::world::{Done, Packets, Strike};
 
-/// A sync on a slow disk: longer than etcd's election timeout of a second.
+/// The fsync latency of a slow disk. Longer than etcd's election timeout of one second.
 const SLOW_SYNC: Duration = Duration::from_millis(1200);
 
 pub(super) static ROWS: &[Row] = &[
     Row {
         words: "pause <member> for <duration>",
-        cause: "a virtual machine that is moved, a frozen cgroup, SIGSTOP",
+        cause: "a VM live migration, a frozen cgroup, SIGSTOP",
         begin: |it| it.world.freeze(it),
         ..USUAL
     },
     Row {
         words: "cut off <member> for <duration>",
-        cause: "a switch or an overlay network that fails",
+        cause: "a network partition from a failed switch or overlay network",
         begin: |it| it.world.disturb(it, Packets::Lost { to: true, from: true }),
         ..USUAL
     },
@@ -33,13 +33,13 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "cut what leaves <member> for <duration>",
-        cause: "a firewall rule or an asymmetric route, the other way",
+        cause: "a firewall rule or an asymmetric route, in the outbound direction",
         begin: |it| it.world.disturb(it, Packets::Lost { to: false, from: true }),
         ..USUAL
     },
     Row {
         words: "cut the link between <member> and <peer> for <duration>",
-        cause: "a switch that fails halfway: everybody else still reaches both",
+        cause: "a partial network partition: all other members still reach both",
         is_drawn: false,
         begin: |it| it.world.disturb(it, Packets::Lost { to: true, from: true }),
         ..USUAL
@@ -52,22 +52,22 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "slow down the disk of <member> for <duration>",
-        cause: "a neighbour that uses the same disk, a volume out of credit: a sync takes 1.2 s",
+        cause: "a noisy neighbour on the disk, or a volume out of burst credit: an fsync takes 1.2 s",
         begin: |it| {
             at_once(change_disks(it, |it| it.set_sync_time(SLOW_SYNC), Disk::reset_sync_time))
         },
         ..USUAL
     },
-    // It ends as soon as it has something to write.
+    // The member exits as soon as it has to write.
     Row {
         words: "fill the disk of <member> for <duration>",
-        cause: "a database that nobody compacts, logs on the same disk",
+        cause: "a database that is never compacted, or logs on the same disk",
         begin: |it| at_once(change_disks(it, |it| it.set_full(true), |it| it.set_full(false))),
         ..USUAL
     },
 ];
 
-/// Changes the disks of a member for a while; they may outlive its pod.
+/// Applies `change` to the victim's disks, and `back` when the fault ends. The disks may outlive the pod.
 fn change_disks(it: &Strike, change: fn(&Disk), back: fn(&Disk)) -> Done {
     let disks = it.pods()?.disks(&it.victim);
     disks.iter().for_each(change);

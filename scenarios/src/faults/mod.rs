@@ -1,23 +1,22 @@
-//! What can go wrong.
+//! The catalog of faults that scenarios can inject.
 //!
-//! Owns: one [`Row`] for each kind of fault, with everything that there is to know of it: its sentence, what brings it
-//! about in real clusters, how often campaigns draw it, and how it is done in a world. Parser, help, campaigns and
-//! reports are made from the rows.
-//! Always holds: what a world cannot do is refused by name, never skipped.
-//! Deliberately does not know: which worlds there are. A row speaks to the abilities of a [`World`], and what a world
-//! lacks it cannot do.
+//! Each kind of fault has one [`FaultDefinition`]: its scenario sentence, its real-world cause, how often fuzzing
+//! selects it, and how to inject it into a [`World`]. The parser, help, campaigns and reports are all derived from
+//! these definitions.
 //!
-//! | file | rows about |
+//! Invariant: a fault that a world does not support is rejected by name, never skipped.
+//!
+//! | module | faults of |
 //! |---|---|
-//! | [`pods`] | pods and their processes: killed, deleted, evicted, data lost |
-//! | [`members`] | members that live: paused, cut off, slow |
-//! | [`nodes`] | machines: off, without kubelet, drained, closed, replaced |
-//! | [`operator`] | the operator's process: killed at a chosen write, paused, two at once |
-//! | [`api_server`] | Kubernetes' API: away, frozen, slow, refusing, lying about the past |
-//! | [`around`] | what everybody shares: DNS, the image registry, elections |
-//! | [`storage`] | stored data: a volume rolled back, a backup object that is missing or late |
+//! | [`pods`] | pods and their processes: kills, deletions, evictions, data loss |
+//! | [`members`] | running members: pauses, network partitions, slow or full disks |
+//! | [`nodes`] | nodes: power loss, kubelet failure, drain, cordon, replacement |
+//! | [`operator`] | the operator process: kills at a chosen write, pauses, duplicate instances |
+//! | [`api_server`] | the API server: outages, latency, rejected writes, stale reads |
+//! | [`infrastructure`] | shared services and load: DNS, the image registry, the backup store, elections |
+//! | [`storage`] | stored data: volume rollback, missing or delayed backup objects |
 //!
-//! [`Injector`] begins and ends them; whom a fault hits and when is in `chaos::fault`.
+//! [`FaultInjector`] starts and ends faults. Targets and triggers are in `chaos::fault`.
 
 mod api_server;
 mod around;
@@ -45,46 +44,48 @@ pub use self::injector::Injector;
 pub(crate) use self::nodes::zones;
 use crate::world::{Done, Strike, World};
 
-/// A kind of fault.
+/// Defines one kind of fault: its syntax, its properties, and how to inject it.
 #[derive(Debug)]
 pub struct Row {
-    /// Its sentence. `<member>` stands for whom it hits, `<duration>` for how long it lasts, `<nth> <call>` for the
-    /// operator's call that it waits for, `<peer>` for the other end of a link, `<delay>` and `<factor>` for its strength.
+    /// The scenario sentence. Placeholders: `<member>` is the target, `<duration>` how long the fault lasts, `<nth>
+    /// <call>` the operator call that triggers it, `<peer>` the other end of a link, and `<delay>` and `<factor>` its
+    /// strength.
     pub words: &'static str,
-    /// What brings it about in real clusters.
+    /// A description of the causes of this fault in real clusters.
     pub cause: &'static str,
     pub place: Place,
-    /// How many seeds of a campaign have it. What changes a whole story by itself is seldom.
+    /// The probability that a fuzzing seed enables this fault. Low for faults that dominate a scenario.
     pub odds: f64,
-    /// Whether scripted scenarios and soak runs draw it. Unscripted scenarios draw every kind.
+    /// Whether scripted scenarios and soak runs may select this fault. Unscripted scenarios select from every kind.
     pub is_drawn: bool,
-    /// Whether data is gone for good, so that no healing brings it back. A machine takes only what is on its own disks.
+    /// Whether the fault destroys data permanently. A node fault only destroys the data on that node's local disks.
     pub destroys_data: bool,
-    /// Damage that checks have to allow for once the fault has fired.
+    /// The damage that checks must tolerate after the fault has been injected.
     pub damage: Option<Damage>,
-    /// Whether every second of it costs much CPU time to simulate, so that it is drawn short.
+    /// Whether the fault is CPU-intensive to simulate, so that generators keep it short.
     pub is_expensive: bool,
-    /// Whether it can hit this victim now. A fault without a target gets the default victim.
+    /// Whether the fault can be injected into this victim now. A fault without a target gets the default victim.
     pub can_hit: fn(&dyn World, &Observation, &Victim) -> bool,
-    /// What else a campaign has to see it bring about, at this call of the operator, in the words of reports.
+    /// Returns the name of an additional situation that a campaign must reach with this fault at the given operator
+    /// call.
     pub meets: fn(Call) -> Option<String>,
-    /// Begins it, once it is noted what ends it.
+    /// Injects the fault. It must register its cleanup before it takes effect.
     pub begin: fn(&Strike) -> BoxFuture<'_, Done>,
 }
 
-/// Where something is wrong.
+/// The component that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     Member,
-    /// The machine under a member.
+    /// The Kubernetes node that a member runs on.
     Node,
     Operator,
     ApiServer,
-    /// What everybody shares.
+    /// Shared infrastructure, such as DNS, the image registry or the backup store.
     Around,
 }
 
-/// What most rows have.
+/// Default field values for fault definitions.
 const USUAL: Row = Row {
     words: "",
     cause: "",
@@ -99,19 +100,19 @@ const USUAL: Row = Row {
     begin: |_| at_once(Ok(())),
 };
 
-/// Every kind of fault.
+/// Returns the definitions of all kinds of fault.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     let all = [pods::ROWS, members::ROWS, nodes::ROWS, operator::ROWS, api_server::ROWS];
     all.into_iter().chain([around::ROWS, storage::ROWS]).flatten()
 }
 
-/// The answer of a row that needs no time.
+/// Wraps the result of a synchronous fault injection in a ready future.
 fn at_once(done: Done) -> BoxFuture<'static, Done> {
     Box::pin(std::future::ready(done))
 }
 
 impl Row {
-    /// What it is called in reports: its sentence without whom and how long.
+    /// Returns the name used in reports: the sentence without its target and duration.
     #[must_use]
     pub fn name(&self) -> String {
         let name = self.words.replace("its <nth> <call>", "a call");
@@ -132,7 +133,7 @@ impl PartialEq for Row {
 
 impl Eq for Row {}
 
-/// One thing that goes wrong.
+/// A kind of fault together with its parameters, such as the target and the duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
     row: &'static Row,
@@ -144,7 +145,7 @@ pub struct Fault {
     factor: u32,
 }
 
-/// A fault and when it happens.
+/// A fault and the trigger that starts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScheduledFault {
     pub trigger: Trigger,
@@ -152,7 +153,7 @@ pub struct ScheduledFault {
 }
 
 impl Fault {
-    /// A fault of this kind. Whom it hits and how long it lasts is only an example.
+    /// Creates a fault of the given kind with placeholder values for its target, duration and other parameters.
     #[must_use]
     pub fn of(row: &'static Row) -> Self {
         Self {
@@ -166,13 +167,13 @@ impl Fault {
         }
     }
 
-    /// One fault of every kind.
+    /// Returns one fault of every kind, with placeholder parameters.
     #[must_use]
     pub fn kinds() -> Vec<Self> {
         rows().map(Self::of).collect()
     }
 
-    /// A fault of the kind with this name.
+    /// Returns a fault of the kind called `name`, with placeholder parameters.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         rows().find(|row| row.name() == name).map(Self::of)
@@ -183,48 +184,48 @@ impl Fault {
         self.row
     }
 
-    /// What kind of fault it is, in the words of reports.
+    /// Returns the name of this kind of fault, as used in reports.
     #[must_use]
     pub fn kind(&self) -> String {
         self.row.name()
     }
 
-    /// Whom it hits, when it hits a member.
+    /// Returns the targeted member, if this kind of fault has one.
     #[must_use]
     pub fn target(&self) -> Option<Target> {
         self.row.has("<member>").then_some(self.whom)
     }
 
-    /// How long it lasts; `None` when there is nothing to heal.
+    /// Returns how long the fault lasts, or `None` for a one-off fault.
     #[must_use]
     pub fn lasts(&self) -> Option<Span> {
         self.row.has("<duration>").then_some(self.lasts)
     }
 
-    /// The operator's call that it waits for, counted from 1.
+    /// Returns the operator call that triggers the fault and its 1-based occurrence, if it waits for one.
     #[must_use]
     pub fn call(&self) -> Option<(u32, Call)> {
         self.row.has("<call>").then_some(self.call)
     }
 
-    /// The other end, when it hits the link between two members.
+    /// Returns the other member, for a fault on the link between two members.
     #[must_use]
     pub fn peer(&self) -> Option<Target> {
         self.row.has("<peer>").then_some(self.peer)
     }
 
-    /// By how much it multiplies what clients do, if it does.
+    /// Returns the factor by which the fault multiplies client traffic, if it does.
     #[must_use]
     pub fn factor(&self) -> Option<u32> {
         self.row.has("<factor>").then_some(self.factor)
     }
 
-    /// By how much it delays something, if its sentence says so.
+    /// Returns the latency that the fault adds, if its sentence has a `<delay>`.
     pub(crate) fn delay(&self) -> Option<Span> {
         self.row.has("<delay>").then_some(self.delay)
     }
 
-    /// Whether it is of the same kind, and as strong.
+    /// Whether `other` is the same kind of fault with the same delay and factor.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
         (self.row, self.delay, self.factor) == (other.row, other.delay, other.factor)
@@ -242,39 +243,39 @@ impl Fault {
         Self { factor, ..self }
     }
 
-    /// The same fault for somebody else; unchanged when it hits no member.
+    /// Returns this fault with a different target. Has no effect if it targets no member.
     #[must_use]
     pub fn hitting(self, whom: Target) -> Self {
         Self { whom: self.target().map_or(self.whom, |_| whom), ..self }
     }
 
-    /// The same fault for another length of time; unchanged when it does not last.
+    /// Returns this fault with a different duration. Has no effect on a one-off fault.
     #[must_use]
     pub fn lasting(self, span: Span) -> Self {
         Self { lasts: self.lasts().map_or(self.lasts, |_| span), ..self }
     }
 
-    /// The same fault at another call of the operator; unchanged when it waits for none.
+    /// Returns this fault triggered by the operator's `nth` `call`. Has no effect if it waits for no call.
     #[must_use]
     pub fn at(self, nth: u32, call: Call) -> Self {
         Self { call: self.call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
-    /// Whether it chooses what it hits when it fires. If there is nothing yet, an announced fault
-    /// of this kind waits, and an immediate one is reported as untested; neither fails the run.
+    /// Whether the fault picks its victim at injection time. If there is none yet, a scheduled fault waits and an
+    /// immediate one is reported as untested; neither fails the run.
     #[must_use]
     pub fn chooses_its_victim(&self) -> bool {
         self.target().is_some_and(Target::accepts_any)
             || self.row.damage == Some(Damage::StoreObject)
     }
 
-    /// The seed for the choices of the `nth` fault of this kind in a run. It depends neither on the
-    /// time nor on other kinds, so most steps of shrinking leave the choices as they were.
+    /// Derives the seed for the random choices of the `nth` fault of this kind in a run. It is independent of time and
+    /// of other kinds, so that most shrinking steps keep the same choices.
     pub(crate) fn seed(&self, run: Seed, nth: u64) -> Seed {
         run.derive("faults").derive(&self.kind()).derive(&nth.to_string())
     }
 
-    /// Whether the operator cannot work as it should for as long as it lasts.
+    /// Whether the fault keeps the operator from working normally while it lasts.
     #[must_use]
     pub fn hinders_the_operator(&self) -> bool {
         self.lasts().is_some() && matches!(self.row.place, Place::Operator | Place::ApiServer)

@@ -1,7 +1,7 @@
-//! Faults of machines.
+//! Faults of Kubernetes nodes.
 //!
-//! Always holds: after each that lasts there are as many nodes as before, each in its zone; pods that were on the one
-//! that was hit are not as before.
+//! Invariant: after a temporary fault, each zone has as many nodes as before. Pods on the affected node are not
+//! restored.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +22,14 @@ use crate::{
 const OF_A_NODE: Row = Row { place: Place::Node, ..USUAL };
 
 pub(super) static ROWS: &[Row] = &[
-    // Everything on it is silent.
+    // Nothing on the node responds.
     Row {
         words: "switch off the node of <member> for <duration>",
         cause: "a machine that loses power or is rebooted",
         begin: |it| it.world.power(it, Power::Off),
         ..OF_A_NODE
     },
-    // Containers run on.
+    // The node's containers keep running.
     Row {
         words: "stop the kubelet of <member> for <duration>",
         cause: "an upgrade of the kubelet, or one that hangs",
@@ -50,13 +50,13 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "close the node of <member> for <duration>",
-        cause: "`kubectl cordon`: all nodes of a pool that is upgraded, long before a drain",
+        cause: "`kubectl cordon`: a node pool upgrade cordons all nodes long before it drains them",
         begin: |it| Box::pin(close(it)),
         ..OF_A_NODE
     },
     Row {
         words: "take away the node of <member> for <duration>",
-        cause: "a spot machine that is reclaimed, disks and all; another one joins in its zone",
+        cause: "a spot instance is reclaimed with its disks, and a replacement joins the same zone",
         odds: 0.15,
         destroys_data: true,
         begin: |it| at_once(replace(it)),
@@ -64,7 +64,7 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "remove the node of <member> for good",
-        cause: "a machine that breaks, or a pool of nodes that shrinks",
+        cause: "a hardware failure, or a node pool that scales down",
         odds: 0.15,
         destroys_data: true,
         begin: |it| it.world.remove_node(it),
@@ -72,7 +72,7 @@ pub(super) static ROWS: &[Row] = &[
     },
 ];
 
-/// The zone of each node that is in one.
+/// Returns the zone of each node that has a zone label, by node name.
 pub(crate) async fn zones(kube: Client) -> Result<BTreeMap<String, String>, WorldFailed> {
     let listed = Api::<Node>::all(kube).list(&ListParams::default()).await;
     let nodes = listed.map_err(|error| failed("list the nodes for their zones", error))?;
@@ -82,7 +82,7 @@ pub(crate) async fn zones(kube: Client) -> Result<BTreeMap<String, String>, Worl
     Ok(nodes.into_iter().filter_map(zone).collect())
 }
 
-/// Closes the node and evicts the cluster's pods on it.
+/// Cordons the victim's node and evicts the cluster's pods from it.
 async fn drain(it: &Strike) -> Done {
     close(it).await?;
     for (pod, _) in
@@ -101,7 +101,7 @@ async fn close(it: &Strike) -> Done {
     cordon(it.world.kube(), it.victim.node.clone(), true).await
 }
 
-/// Closes a node to new pods, or opens it again. One that is gone needs neither.
+/// Cordons or uncordons a node. A missing node is not an error.
 async fn cordon(kube: Client, node: String, closed: bool) -> Done {
     let nodes: Api<Node> = Api::all(kube);
     let patch = Patch::Merge(json!({"spec": {"unschedulable": closed}}));

@@ -1,8 +1,7 @@
 //! Replaces the EtcdCluster CRD with an earlier revision, so that the API server prunes newer fields.
 //!
-//! The seed chooses the revision. When the fault ends, the current CRD is applied again, and the
-//! user writes back the spec fields that were there when it began and have been pruned since, as
-//! the manual asks. Edits of those fields during the fault are lost.
+//! The seed chooses the revision. When the fault ends, the current CRD is reapplied and the simulated user restores the
+//! pruned spec fields, as the manual instructs. Edits to those fields during the fault are lost.
 
 use std::sync::Arc;
 
@@ -23,9 +22,8 @@ use crate::{
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
 const PRESERVE_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// The revisions to choose from, from the history of `etcdcluster-crd.yaml`. Each prunes its own
-/// fields and those of all later rows. A field that a revision does not declare but preserves as
-/// unknown is not pruned.
+/// Earlier CRD revisions from the history of `etcdcluster-crd.yaml`, with the fields that each lacks. A revision also
+/// lacks the fields of all later entries. Fields that it preserves as unknown are not listed.
 const PRUNED: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
@@ -137,7 +135,7 @@ async fn apply_crd(kube: &Client, crd: &DynamicObject) -> Done {
     patched.map(drop).map_err(|error| failed("apply the CRD", error))
 }
 
-/// The fields that the API server prunes under this revision.
+/// Returns the fields that the API server prunes under this CRD revision.
 fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
     let rows = PRUNED.into_iter().filter(move |(last, _)| *last >= revision);
     rows.flat_map(|(_, fields)| fields.iter().copied())
@@ -146,7 +144,7 @@ fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
 fn downgrade_schema(schema: &mut Value, revision: u32) {
     for field in pruned_fields(revision) {
         let Some((path, name)) = field.rsplit_once('.') else { continue };
-        // The parent is gone if the revision lacks it too.
+        // The parent is missing if this revision lacks it too.
         let parent = path.split('.').try_fold(&mut *schema, |schema, name| {
             let child = schema.get_mut("properties")?.get_mut(name)?;
             if child["type"] == "array" { child.get_mut("items") } else { Some(child) }
@@ -181,7 +179,7 @@ async fn restore_pruned_fields(
     Ok(())
 }
 
-/// A merge patch with the pruned spec fields that `before` has and `now` lacks, if there are any.
+/// Returns a merge patch with the pruned spec fields that `before` has and `now` lacks, if there are any.
 fn lost_fields(before: &Value, now: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {

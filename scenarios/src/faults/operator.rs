@@ -1,6 +1,4 @@
-//! Faults of the operator's process.
-//!
-//! Always holds: a killed operator comes back by itself after a moment, as a Deployment's pod does.
+//! Faults of the operator process. A killed operator restarts after a short delay, like a Deployment's pod.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +11,7 @@ use simulator::{
 use super::{Place, Row, USUAL, at_once, other_build::OtherBuild};
 use crate::world::{Done, Strike, died, lacks};
 
-/// Peers of a host that ends have heard of it after this long.
+/// The delay between killing a host and removing it, in which its peers see their connections close.
 const HEARD_OF: Duration = Duration::from_secs(1);
 
 const OF_THE_OPERATOR: Row = Row { place: Place::Operator, ..USUAL };
@@ -27,30 +25,30 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "stop the operator for <duration>",
-        cause: "a node that is lost, a Deployment scaled to zero",
+        cause: "a lost node, or a Deployment scaled to zero",
         begin: |it| it.world.stop_operator(it),
         ..OF_THE_OPERATOR
     },
     Row {
         words: "pause the operator for <duration>",
-        cause: "a virtual machine that is moved, a CPU limit that is used up",
+        cause: "a VM live migration, or CPU throttling",
         begin: |it| it.world.pause_operator(it),
         ..OF_THE_OPERATOR
     },
     Row {
         words: "run two operators for <duration>",
-        cause: "a lease that ran out while its holder was paused; two installations",
+        cause: "a Lease that expired while its holder was paused, or two installations",
         begin: |it| at_once(run_beside(it, None)),
         ..OF_THE_OPERATOR
     },
     Row {
         words: "run an operator of another build beside ours for <duration>",
-        cause: "one on somebody's laptop or of a second release, while another version is deployed",
+        cause: "a different operator version runs on a developer's laptop or from a second release",
         odds: 0.05,
         begin: |it| at_once(run_beside(it, Some(Arc::new(OtherBuild)))),
         ..OF_THE_OPERATOR
     },
-    // The call does not happen.
+    // The call is never sent.
     Row {
         words: "kill the operator before its <nth> <call>",
         cause: "a crash in the middle of a sequence of writes",
@@ -58,7 +56,7 @@ pub(super) static ROWS: &[Row] = &[
         begin: |it| at_once(kill_at(it, Moment::Before)),
         ..OF_THE_OPERATOR
     },
-    // The call happens; its answer is never seen.
+    // The call takes effect, but the operator never sees the response.
     Row {
         words: "kill the operator after its <nth> <call>",
         cause: "a crash in the middle of a sequence of writes",
@@ -80,7 +78,7 @@ fn run_beside(it: &Strike, wire: Option<Arc<dyn Wire>>) -> Done {
     Ok(())
 }
 
-/// Ends a host for good. Its address is given back later: its peers have to hear of the end first.
+/// Kills a host permanently. Releases its address after a delay, so that its peers first see their connections close.
 pub(super) fn lay_off(net: &Arc<dyn Net>, host: HostId) {
     net.kill(host, Death::Process);
     let net = Arc::clone(net);

@@ -1,10 +1,9 @@
-//! An operator of another build.
+//! Imitates a different operator version by rewriting the API traffic of a second instance of this operator.
 //!
-//! Owns: what another version of the operator writes differently: it makes other pods out of the
-//! same clusters, and numbers its way of rendering them lower. What it has written so it reads as its
-//! own; what ours has written it reads as something else, and newer.
-//! Always holds: it is the same operator; only StatefulSets and pods are changed on their way.
-//! Deliberately does not know: what the two make of each other.
+//! That instance writes different pod templates with a lower rendering number. It reads its own writes back unchanged,
+//! and sees those of the main operator as different and newer.
+//!
+//! Invariant: only StatefulSets and pods are rewritten.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -15,10 +14,10 @@ const HASH_OF_SET: &str = "/spec/template/metadata/annotations/etcd.etcd.io~1tem
 const HASH_OF_POD: &str = "/metadata/annotations/etcd.etcd.io~1template-hash";
 const RENDERING: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
 
-/// The wire under such an operator.
+/// An interceptor that makes an operator instance behave like an older build.
 pub(super) struct OtherBuild;
 
-/// Which way an object goes.
+/// Whether the operator is writing an object to the API server or reading it.
 #[derive(Clone, Copy)]
 enum Way {
     Written,
@@ -48,19 +47,19 @@ impl Wire for OtherBuild {
     }
 }
 
-/// Whether it is about objects that builds render differently.
+/// Whether the call concerns StatefulSets or pods, which operator builds render differently.
 fn is_rendered(call: &Outgoing) -> bool {
     let resource = call.name.split(' ').next_back();
     call.to == Side::Kubernetes && matches!(resource, Some("statefulsets" | "pods"))
 }
 
-/// The objects in a body, as the other side has them.
+/// Rewrites the objects in a request or response body. Returns `None` if the body needs no rewriting.
 fn change(call: &Outgoing, way: Way, body: &[u8]) -> Option<Bytes> {
     if !is_rendered(call) {
         return None;
     }
     let mut told: Value = serde_json::from_slice(body).ok()?;
-    // A list has items, what a watch tells has an object, and the rest is one.
+    // A list has `items`, a watch event has `object`, and any other body is the object itself.
     if let Some(items) = told.get_mut("items").and_then(Value::as_array_mut) {
         items.iter_mut().for_each(|object| render(object, way));
     } else if let Some(object) = told.get_mut("object") {
@@ -71,7 +70,7 @@ fn change(call: &Outgoing, way: Way, body: &[u8]) -> Option<Bytes> {
     Some(told.to_string().into())
 }
 
-/// Changes what is there; what is not stays away.
+/// Shifts the grace period, template hash and rendering number of an object. Absent fields stay absent.
 fn render(object: &mut Value, way: Way) {
     let step = match way {
         Way::Written => 1,

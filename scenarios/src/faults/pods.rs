@@ -1,7 +1,6 @@
-//! Faults of pods and their processes.
+//! One-off faults of member pods, their processes and their data. Recovery is left to Kubernetes and the operator.
 //!
-//! Always holds: each happens once; what follows is up to Kubernetes and the operator. A pod is deleted by its UID; one
-//! that is gone already is no error.
+//! Pods are deleted with a UID precondition, and a pod that is already gone is not an error.
 
 use chaos::fault::Damage;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -35,7 +34,7 @@ pub(super) static ROWS: &[Row] = &[
         words: "delete the pod and the volume of <member>",
         cause: "a person who resets a member, or a local disk that is replaced",
         destroys_data: true,
-        // The claims first: they go as soon as the pod does not use them any more.
+        // Delete the PVCs first, so that they disappear as soon as the pod releases them.
         begin: |it| {
             Box::pin(async move {
                 delete_claims(it).await?;
@@ -44,19 +43,20 @@ pub(super) static ROWS: &[Row] = &[
         },
         ..USUAL
     },
-    // It stays, terminating, for as long as the pod uses it.
+    // The PVC stays in Terminating while the pod uses it.
     Row {
         words: "delete the volume claim of <member>",
-        cause: "`kubectl delete pvc` on one that is in use: it hangs, and nothing seems to happen",
+        cause: "`kubectl delete pvc` on a PVC that is in use: the deletion hangs with no visible \
+             effect",
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(async move { delete_claims(it).await.map(drop) }),
         ..USUAL
     },
-    // What protects the claim is taken off it: it is gone while the pod runs on.
+    // Removes the PVC's protection finalizer, so it disappears while the pod keeps running.
     Row {
         words: "force-delete the volume claim of <member>",
-        cause: "a person who takes the finalizer off a claim that is stuck in Terminating",
+        cause: "a user removes the finalizer from a PVC that is stuck in Terminating",
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(force_delete_claims(it)),
@@ -64,7 +64,7 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "evict the pod of <member>",
-        cause: "a drain, or an autoscaler that wants the node",
+        cause: "a node drain, or an autoscaler that removes the node",
         begin: |it| Box::pin(evict(it.world.kube(), &it.namespace, &it.victim.pod)),
         ..USUAL
     },
@@ -78,16 +78,16 @@ pub(super) static ROWS: &[Row] = &[
     // The write-ahead log fails its checksum.
     Row {
         words: "corrupt the data of <member>",
-        cause: "a disk that lies about what it wrote, or a torn write",
+        cause: "a disk that acknowledges writes it did not persist, or a torn write",
         destroys_data: true,
         begin: |it| Box::pin(damage(it, Disk::corrupt)),
         ..USUAL
     },
-    // Data that no client reads is corrupted, and the process keeps running. By default, members compare their
-    // data after an hour at the earliest, when a scripted scenario is over.
+    // Corrupts data that no client reads, while the process keeps running. By default, etcd's corruption check runs
+    // after an hour at the earliest, when a scripted scenario is already over.
     Row {
         words: "flip a bit in the database of <member>",
-        cause: "a page of memory or of the disk that changes without anybody writing it",
+        cause: "silent corruption of a page in memory or on disk",
         odds: 0.0,
         destroys_data: true,
         damage: Some(Damage::Database),
@@ -121,13 +121,13 @@ async fn force_delete_claims(it: &Strike) -> Done {
     for name in delete_claims(it).await? {
         let params = PatchParams::default();
         let patched = claims.patch(&name, &params, &unprotected).await;
-        let doing = format!("take the finalizers off claim {name}");
+        let doing = format!("remove the finalizers from PVC {name}");
         unless_gone(patched.map(drop)).map_err(|error| failed(&doing, error))?;
     }
     Ok(())
 }
 
-/// A disruption budget may say no; that is an answer, not a failure.
+/// Evicts a pod. A rejection by a PodDisruptionBudget is not an error.
 pub(super) async fn evict(kube: Client, namespace: &str, pod: &str) -> Done {
     let pods: Api<Pod> = Api::namespaced(kube, namespace);
     let evicted = pods.evict(pod, &EvictParams::default()).await.map(drop);
@@ -137,7 +137,7 @@ pub(super) async fn evict(kube: Client, namespace: &str, pod: &str) -> Done {
     }
 }
 
-/// Does something to the member's disks, and ends its process.
+/// Applies `how` to the victim's disks, then kills its process.
 async fn damage(it: &Strike, how: fn(&Disk)) -> Done {
     it.pods()?.disks(&it.victim).iter().for_each(how);
     it.world.kill(it).await
@@ -145,6 +145,6 @@ async fn damage(it: &Strike, how: fn(&Disk)) -> Done {
 
 fn flip_a_bit(it: &Strike) -> Done {
     let is_done = it.pods()?.runtime.damage_database(NAMESPACE, &it.victim.pod);
-    let why = "nobody serves there whose database could be damaged";
+    let why = "the pod has no running member whose database could be corrupted";
     is_done.then_some(()).ok_or_else(|| WorldFailed::Etcd(why.to_owned()))
 }

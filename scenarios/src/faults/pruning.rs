@@ -1,8 +1,7 @@
-//! A tool that deletes what is not in git.
+//! Imitates a GitOps tool that prunes objects that are not in git.
 //!
-//! Owns: what it takes for its own, and deleting that for as long as the fault lasts.
-//! Always holds: it goes by what everybody can read: the label of an application that is called like the cluster, no
-//! owner, and no word that says otherwise (Argo CD documentation, "Resource Tracking" and "Sync Options").
+//! Like Argo CD, it deletes objects that have the instance label of an application named after the cluster, no owner
+//! reference, and no `Prune=false` sync option (Argo CD documentation, "Resource Tracking" and "Sync Options").
 
 use kube::{
     Api, ResourceExt,
@@ -14,7 +13,7 @@ use crate::world::{Done, Strike};
 
 const SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
 
-/// Group, version and kind of what applications have, as far as an operator makes such things too.
+/// The group, version and kind of each resource that the operator creates and a GitOps tool could prune.
 const KINDS: [(&str, &str, &str); 7] = [
     ("etcd.etcd.io", "v1alpha1", "EtcdBackup"),
     ("etcd.etcd.io", "v1alpha1", "EtcdUser"),
@@ -25,14 +24,14 @@ const KINDS: [(&str, &str, &str); 7] = [
     ("", "v1", "Service"),
 ];
 
-/// A tool that looks as often as with `selfHeal`.
+/// Starts pruning repeatedly until the fault ends, like Argo CD with `selfHeal`.
 pub(super) fn begin(it: &Strike) -> Done {
     let (kube, namespace, cluster) = (it.world.kube(), it.namespace.clone(), it.cluster.clone());
     go_on(it, move || {
         let (kube, namespace, cluster) = (kube.clone(), namespace.clone(), cluster.clone());
         async move {
             for kind in KINDS {
-                // What cannot be read or deleted now is there for the next look.
+                // Ignore errors: the next round retries.
                 let _ = prune(&kube, &namespace, &cluster, kind).await;
             }
         }

@@ -33,20 +33,21 @@ pub(super) static ROWS: &[Row] = &[
     },
     Row {
         words: "lose an object in the store of backups",
-        cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is gone for good",
+        cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is \
+             lost permanently",
         begin: |it| at_once(remove_object(it).map(drop)),
         ..OF_A_STORE_OBJECT
     },
     Row {
         words: "delay an object in the store of backups for <duration>",
-        cause: "bucket replication, which keeps no order: one object is missing, and appears later",
+        cause: "unordered bucket replication: one object is missing, and appears later",
         begin: |it| at_once(delay_object(it)),
         ..OF_A_STORE_OBJECT
     },
 ];
 
-/// Raft assumes that a member never forgets what it has acknowledged. Unless a majority of the
-/// voters has every committed entry without the victim, the rollback itself could lose writes.
+/// Whether the victim's volume can be rolled back safely. Raft assumes that a member never forgets what it
+/// acknowledged, so a majority of the voters must have every committed entry without the victim.
 fn can_roll_back(world: &dyn World, look: &Observation, victim: &Victim) -> bool {
     let Some(pods) = world.pods() else { return true };
     let Some(voters) = look.newest_list().map(|(_, list)| list.voters()) else { return false };
@@ -89,8 +90,8 @@ fn remove_object(it: &Strike) -> Result<Option<StoreObject>, WorldFailed> {
     Ok(chosen)
 }
 
-/// Chooses a file type first, so that many log files do not crowd out the few snapshots. Of that
-/// type, it takes the newest object three times in ten, because restores read that one first.
+/// Chooses a random object in the backup store. Picks the file type first, so that log files do not crowd out
+/// snapshots. Takes the newest of that type 30% of the time, because restores read it first.
 fn choose_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
     let objects = pods.store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();

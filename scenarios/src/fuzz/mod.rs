@@ -1,14 +1,10 @@
-//! Scenarios made up from seeds, and what becomes of them.
+//! Scenario fuzzing: generates scenarios from seeds, runs them in the simulator, and shrinks the failures.
 //!
-//! Owns: one attempt at a scenario: what came out, in the few words by which two failures are
-//! held to be the same.
-//! Always holds: a seed gives the same scenario and the same outcome in the same build.
-//! Deliberately does not know: how many attempts are made, and by which process.
+//! Invariant: within one build, a seed always gives the same scenario and the same outcome.
 //!
-//! Reading order: this file, [`generate`], `theme`, [`story`], `aside`, [`fair`] (which schedules prove something), [`cut`],
-//! [`shrink`]; then [`soak`], and campaigns: [`crew`] (many processes, each a [`worker`]), [`situations`] (what is to be reached),
-//! [`tally`] and [`found`] (what came out), [`smaller`] (what came out, made small in time). [`coverage`] and [`landing`]
-//! measure a campaign, [`cause`] and [`group`] sort its failures, and [`shard`] is the input of `scenarios merge`.
+//! This file runs one scenario and summarizes its result. Start with [`generate`] (scenario generation) and [`shrink`]
+//! (minimization), then [`soak`]. Campaigns use [`worker`] processes, track [`situations`] and [`coverage`], group
+//! failures by [`cause`], and write a [`shard`] result for `scenarios merge`.
 
 mod aside;
 pub mod cause;
@@ -58,42 +54,42 @@ use crate::{
     worlds::sim,
 };
 
-/// What came of one attempt.
+/// The result of running one scenario with one seed in the simulator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
     /// The seed of the run.
     pub seed: u64,
     pub symptom: Symptom,
-    /// Why, when it did not pass.
+    /// The failure message, if the run did not pass.
     pub reason: Option<String>,
-    /// What that means: the rule that was broken, and what the cluster said.
+    /// Details of the failure: the violated invariant and the cluster's status messages.
     pub explanation: Vec<String>,
-    /// How often which kind of fault hit in which situation.
+    /// The number of injected faults for each combination of fault kind and cluster situation.
     pub situations: BTreeMap<String, u64>,
-    /// Writes that the operator made.
+    /// The number of writes that the operator made.
     pub writes: u64,
-    /// Time in the world.
+    /// The simulated duration of the run, in milliseconds.
     pub world_ms: u64,
     /// How often each object was created and deleted.
     #[serde(skip)]
     pub object_counts: BTreeMap<String, Lives>,
-    /// Whether it came to no end of its own: it hung, or took its process with it.
+    /// Whether the run hung or killed its worker process instead of finishing.
     pub lost: bool,
-    /// Where in the story a rule was broken first.
+    /// The position in the scenario of the first invariant violation.
     pub broken: Option<cut::Position>,
     /// The key by which campaigns group the run if it failed.
     pub cause: Cause,
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub coverage: Coverage,
-    /// How many of the scenario's faults landed.
+    /// How many of the scenario's faults took effect.
     pub landings: Landings,
 }
 
-/// By what two failures are held to be the same.
+/// A normalized description of a failure. Shrinking treats failures with equal symptoms as the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Symptom {
     pub verdict: String,
-    /// The broken invariant, or what was missing, without numbers.
+    /// The violated invariant or the unmet expectation, with numbers removed.
     pub what: String,
 }
 
@@ -117,7 +113,7 @@ impl Attempt {
         }
     }
 
-    /// Whether all was well.
+    /// Whether the run's verdict is a pass.
     #[must_use]
     pub fn passed(&self) -> bool {
         self.verdict() == Verdict::Pass
@@ -129,19 +125,19 @@ impl Attempt {
     }
 }
 
-/// Runs a scenario in the simulated world, up to the first rule that is broken.
+/// Runs a scenario in the simulator, stopping at the first invariant violation.
 #[must_use]
 pub fn attempt(scenario: &Scenario, seed: u64) -> Attempt {
     attempt_with(scenario, seed, None)
 }
 
-/// The same, with a bug planted into the operator.
+/// Like [`run_attempt`], with an optional bug planted in the operator.
 #[must_use]
 pub fn attempt_with(scenario: &Scenario, seed: u64, planted: Option<&'static Plant>) -> Attempt {
     attempt_heard(scenario, seed, planted, &mut drop).0
 }
 
-/// The same; `hear` is told of everything, and all that came out is given as well.
+/// Like [`run_with_planted_bug`], but passes every event to `hear` and also returns the full run result.
 #[must_use]
 pub fn attempt_heard(
     scenario: &Scenario,
@@ -178,7 +174,7 @@ pub fn attempt_heard(
     (Attempt { broken, cause, coverage, landings, ..Attempt::of(seed, &ran.outcome, writes) }, ran)
 }
 
-/// What is said of a run that panicked.
+/// Formats a panic payload as the failure reason of a run.
 #[must_use]
 pub fn panicked(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
@@ -186,7 +182,7 @@ pub fn panicked(panic: &(dyn Any + Send)) -> String {
     format!("{PANIC}{}", text.as_deref().unwrap_or("no message"))
 }
 
-/// The text without what differs between two runs of the same failure: numbers, IDs, counts.
+/// Normalizes a failure message by masking numbers and IDs, which differ between runs of the same failure.
 fn plain(text: &str) -> String {
     let text = text.strip_prefix(PANIC).unwrap_or(text);
     let text = text.split_once("did not come true: ").map_or(text, |(_, why)| why);

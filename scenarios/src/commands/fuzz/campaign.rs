@@ -1,8 +1,6 @@
-//! A campaign while it runs.
+//! The state of a running fuzzing campaign, and the handling of each run's result.
 //!
-//! Owns: what becomes of each outcome, until the last word.
-//! Always holds: a failure is on disk before it is told: its scenario, its page and the JUnit report.
-//! Deliberately does not know: which seeds there are, and how a report looks.
+//! Invariant: a failure's scenario, HTML page and JUnit report are on disk before the failure is printed.
 
 use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
@@ -33,26 +31,26 @@ pub(super) struct Campaign<'a> {
     pub(super) role: Role,
     generator: Generator,
     pub(super) tally: Tally,
-    /// The failures whose cause is not known.
+    /// The failures whose cause is not marked as known.
     pub(super) found: Vec<Found>,
-    /// The scenario text of each of these failures, by seed.
+    /// The scenario text of each failure in `found`, by seed.
     pub(super) texts: BTreeMap<u64, String>,
-    /// The scenario files that this command has written, by seed. It replaces no others.
+    /// The scenario files that this command has written, by seed. It overwrites no other files.
     files: BTreeMap<u64, PathBuf>,
     pub(super) known: Vec<KnownCause>,
     pub(super) remembered: Remembered,
     pub(super) state: ShardState,
     pub(super) began: Duration,
-    /// Time on the wall for all seeds, once they are over.
+    /// The wall-clock time spent on all seeds, once they have finished.
     pub(super) took: Option<Duration>,
     pub(super) progress: Progress,
-    /// When a line of progress was written last.
+    /// When the last progress line was logged.
     told: Duration,
 }
 
-/// Whether a campaign runs seeds itself or joins the results of shards.
+/// Whether a campaign runs seeds itself or merges the results of shards.
 pub(in crate::commands) enum Role {
-    /// Runs seeds, and writes its result to `folder` together with the `suite` of `ci`.
+    /// Runs seeds, and writes the result to `folder`. Under `ci`, `suite` adds the results of the scenario suite.
     Shard {
         folder: PathBuf,
         suite: Option<Suite>,
@@ -61,7 +59,7 @@ pub(in crate::commands) enum Role {
 }
 
 impl<'a> Campaign<'a> {
-    /// Refuses places that nothing can be written to, before anything runs.
+    /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
     pub(super) fn begin(options: &'a Fuzz, role: Role) -> Result<Self, CommandFailed> {
         let (began, generator) = (wall_time(), Generator::new(options)?);
         let campaign = Self {
@@ -82,7 +80,9 @@ impl<'a> Campaign<'a> {
         };
         let folder = options.out.display();
         fs::create_dir_all(&options.out).map_err(|error| {
-            CommandFailed::BadInput(format!("error: failed to make the folder {folder}: {error}"))
+            CommandFailed::BadInput(format!(
+                "error: failed to create the directory {folder}: {error}"
+            ))
         })?;
         campaign.report().map_err(CommandFailed::into_bad_input)?;
         campaign.save_result().map_err(CommandFailed::into_bad_input)?;
@@ -94,13 +94,13 @@ impl<'a> Campaign<'a> {
         Crew { jobs, arguments: arguments_of(self.options), limit }
     }
 
-    /// What earlier campaigns have found: it is tried first.
+    /// Returns this shard's tasks for the failures saved by earlier campaigns. They run before new seeds.
     pub(super) fn remembered(&self) -> Vec<Task> {
         let (index, of) = (self.options.shard.index as usize, self.options.shard.of as usize);
         self.remembered.tasks().into_iter().skip(index).step_by(of).collect()
     }
 
-    /// Counts the answers in `first`, then runs the tasks until they or the time are used up.
+    /// Handles the results in `first`, then runs `tasks` until they or the time limit are exhausted.
     pub(super) fn run(
         &mut self,
         first: Vec<Answer>,
@@ -134,7 +134,7 @@ impl<'a> Campaign<'a> {
             let is_late = until.is_some_and(|until| wall_time() >= until);
             is_late || stop_signal::received().is_some()
         };
-        // Another build makes another story of a seed, whose failure would take the place of the file.
+        // Skip seeds with a saved file: another build generates a different scenario, whose failure would replace it.
         let kept = self.remembered.seeds();
         let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
         let mut heard = Ok(());
@@ -149,13 +149,13 @@ impl<'a> Campaign<'a> {
         heard
     }
 
-    /// Whether to go on after this outcome.
+    /// Records one run's result and returns whether the campaign should continue.
     fn hear(&mut self, answer: Answer) -> Result<bool, CommandFailed> {
         let passed = answer.attempt.passed();
         if passed && answer.is_remembered {
             let file = found::file(&self.options.out, answer.attempt.seed);
             self.progress.clear();
-            eprintln!("{}: found by an earlier campaign, and passes now", file.display());
+            eprintln!("{}: failed in an earlier campaign, but passes now", file.display());
             return Ok(true);
         }
         self.tally.add(&answer.attempt);
@@ -180,12 +180,12 @@ impl<'a> Campaign<'a> {
     fn keep(&mut self, answer: Answer) -> Result<(), CommandFailed> {
         let seed = answer.attempt.seed;
         if self.found.iter().any(|found| found.attempt.seed == seed) {
-            return Ok(()); // The file has a smaller one.
+            return Ok(()); // The saved file already has a smaller scenario.
         }
         let saved = self.remembered.scenario(seed).filter(|_| answer.is_remembered).cloned();
         let is_saved = saved.is_some();
         let scenario = match saved {
-            // As it is, with what people have written into it.
+            // Keep the file unchanged, including any manual edits.
             Some(saved) => {
                 self.texts.insert(seed, saved.to_string());
                 saved
@@ -203,7 +203,7 @@ impl<'a> Campaign<'a> {
             faults: faults(&scenario),
             tried: 0,
             reproduce: found::reproduce(&file, seed, self.options.planted),
-            // The tally has the coverage.
+            // The coverage is already counted in the tally.
             attempt: Attempt { coverage: Coverage::default(), ..answer.attempt },
             lines: lines(&scenario),
             is_saved,
@@ -231,7 +231,7 @@ impl<'a> Campaign<'a> {
         Ok(())
     }
 
-    /// Writes the scenario, and the page if there is one.
+    /// Saves the scenario of a failed seed, and its HTML page if there is one.
     pub(super) fn write(
         &mut self,
         seed: u64,
@@ -245,21 +245,21 @@ impl<'a> Campaign<'a> {
         page.map_or(Ok(()), |page| self.write_page(seed, page))
     }
 
-    /// Writes a page beside the scenario of its seed.
+    /// Saves the HTML page of a failed seed next to its scenario file.
     pub(super) fn write_page(&self, seed: u64, page: &str) -> Result<(), CommandFailed> {
         let (usual, file) = (found::file(&self.options.out, seed), self.file_of(seed));
-        // The worker that rendered the page assumed the usual name.
+        // The worker that rendered the page assumed the default file name.
         let [usual, actual] =
             [&usual, &file].map(|it| it.file_name().unwrap_or_default().to_string_lossy());
         save_report(&file.with_extension("html"), &page.replace(&*usual, &actual))
     }
 
-    /// The file with the scenario of a failed seed.
+    /// Returns the path of the scenario file for a failed seed.
     pub(super) fn file_of(&self, seed: u64) -> PathBuf {
         self.files.get(&seed).cloned().unwrap_or_else(|| found::file(&self.options.out, seed))
     }
 
-    /// The scenario of a failed seed, as it is saved.
+    /// Parses the saved scenario of a failed seed.
     pub(super) fn scenario_of(&self, seed: u64) -> Result<Scenario, CommandFailed> {
         self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
             CommandFailed::Cannot(format!(
@@ -269,7 +269,7 @@ impl<'a> Campaign<'a> {
         })
     }
 
-    /// Shows how far it is: always on a terminal, and in a log every so often.
+    /// Shows a progress line: always on a terminal, and otherwise at most once per `--tell-every-s`.
     pub(super) fn tell(&mut self, line: &str) {
         self.progress.show(line);
         let now = wall_time();
@@ -281,5 +281,5 @@ impl<'a> Campaign<'a> {
 }
 
 pub(super) fn no_process(why: std::io::Error) -> CommandFailed {
-    CommandFailed::Cannot(format!("error: failed to start another process: {why}"))
+    CommandFailed::Cannot(format!("error: failed to start a worker process: {why}"))
 }

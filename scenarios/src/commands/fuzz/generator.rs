@@ -1,4 +1,4 @@
-//! The options that decide which scenario a seed generates.
+//! Turns seeds into scenarios, according to the generator and fault options of `scenarios fuzz`.
 
 use clap::ValueEnum;
 use rand::Rng;
@@ -13,21 +13,21 @@ use crate::{
     scenario::Scenario,
 };
 
-/// The share of a mixed campaign's seeds that are unscripted.
+/// The fraction of a mixed campaign's seeds that use the unscripted generator.
 const UNSCRIPTED_SHARE: f64 = 0.75;
 
-/// Generates the scenarios of a campaign, in its own process and in its workers.
+/// Generates a campaign's scenarios from seeds, in both the main process and the workers.
 pub(super) struct Generator {
     kind: GeneratorKind,
-    /// The kinds of faults that both generators draw.
+    /// The fault kinds that both the scripted and the unscripted generator can inject.
     pub(super) kinds: Vec<Fault>,
-    /// Those, and the kinds that only the unscripted generator draws.
+    /// The fault kinds that the unscripted generator can inject, a superset of `kinds`.
     all_kinds: Vec<Fault>,
 }
 
 impl Generator {
     pub(super) fn new(options: &Fuzz) -> Result<Self, CommandFailed> {
-        // The operator's real bugs would hide which failures a planted one causes.
+        // With unscripted scenarios, real operator bugs could be mistaken for the planted one.
         let default = options.planted.map_or(GeneratorKind::Mixed, |_| GeneratorKind::Scripted);
         let kind = options.generator.unwrap_or(default);
         let mut known = Fault::kinds();
@@ -37,7 +37,7 @@ impl Generator {
         Ok(Self { kind, kinds, all_kinds })
     }
 
-    /// The options that [`Generator::new`] reads, as arguments of `scenarios fuzz`. Workers receive
+    /// Returns the options that [`ScenarioGenerator::new`] reads, as arguments of `scenarios fuzz`. Workers receive
     /// them, and `merge` compares them between shards.
     pub(super) fn arguments(options: &Fuzz) -> Vec<String> {
         let kind = options.generator.and_then(|it| it.to_possible_value());
@@ -49,7 +49,7 @@ impl Generator {
 
     pub(super) fn scenario(&self, seed: u64) -> Scenario {
         let is_unscripted = match self.kind {
-            // By a hash of the seed, so that every shard gets both kinds.
+            // Choose by a hash of the seed, so that every shard gets both kinds.
             GeneratorKind::Mixed => Seed(seed).stream("generator").random_bool(UNSCRIPTED_SHARE),
             kind => kind == GeneratorKind::Unscripted,
         };

@@ -1,7 +1,7 @@
-//! Known causes: those of the saved scenarios that are marked `known to fail`.
+//! Known failure causes, taken from the saved scenarios that are marked `known to fail`.
 //!
-//! A file does not store its cause. Each campaign runs the file, so the cause is always the one that
-//! this build computes, and a file that passes no longer excuses anything.
+//! A file does not store its cause. Every campaign reruns the file, so the cause is always the one that this build
+//! computes, and a file that passes suppresses no failures.
 
 use super::campaign::{Campaign, no_process};
 use crate::{
@@ -13,8 +13,8 @@ use crate::{
 };
 
 impl Campaign<'_> {
-    /// Runs every file that is known to fail, whatever the shard, and records its cause. Returns a
-    /// failure for each file of this shard that no longer fails.
+    /// Runs every file marked `known to fail`, regardless of the shard, and records its cause. Returns a failure for
+    /// each of this shard's files that no longer fails.
     pub(super) fn learn_known_causes(&mut self) -> Result<Vec<Answer>, CommandFailed> {
         let tasks = self.remembered.known.iter().map(|file| file.task.clone());
         let mut answers = Vec::new();
@@ -30,9 +30,9 @@ impl Campaign<'_> {
         for answer in answers {
             let saved = &self.remembered.known[answer.tag];
             let (file, note) = (saved.path.display().to_string(), saved.note.clone());
-            // A verdict that is neither a pass nor a definite failure must not excuse other runs.
+            // Only a definite failure may suppress other runs with the same cause.
             if Verdict::FAILED.contains(&answer.attempt.verdict()) {
-                eprintln!("{file}: fails as is known: {note}");
+                eprintln!("{file}: fails as expected: {note}");
                 self.add_known(KnownCause {
                     cause: answer.attempt.cause,
                     file,
@@ -42,7 +42,7 @@ impl Campaign<'_> {
                 continue;
             }
             eprintln!(
-                "{file}: marks no cause as known: its verdict is {}",
+                "{file}: ignoring its `known to fail` mark, because its verdict is {}",
                 answer.attempt.verdict()
             );
             // `ci` runs a renamed file with the other scenarios, and reports it there.
@@ -57,7 +57,7 @@ impl Campaign<'_> {
         Ok(failures)
     }
 
-    /// Adds a known cause, or its seeds if another file or shard has the same cause.
+    /// Adds a known cause, or merges its seeds if another file or shard already has that cause.
     pub(super) fn add_known(&mut self, new: KnownCause) {
         match self.known.iter_mut().find(|known| known.cause == new.cause) {
             Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),
@@ -65,7 +65,7 @@ impl Campaign<'_> {
         }
     }
 
-    /// Counts a failure under its cause if that is known, and returns whether it is.
+    /// If the failure has a known cause, counts it under that cause and returns `true`.
     pub(super) fn count_if_known(&mut self, failed: &Attempt) -> bool {
         let Some(known) = self.known.iter_mut().find(|known| known.cause == failed.cause) else {
             return false;
@@ -80,7 +80,7 @@ impl Campaign<'_> {
     }
 }
 
-/// The failure of a file that is marked `known to fail` and passes. Each file is its own cause.
+/// Builds the failure reported when a file marked `known to fail` passes. Each such file is a separate cause.
 fn passes_now(attempt: Attempt, file: &str, note: &str) -> Attempt {
     let (verdict, reason) = (Verdict::Liveness.to_string(), fixed(note));
     let what = format!("{file} is marked as known to fail, and passes");

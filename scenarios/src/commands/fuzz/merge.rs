@@ -36,7 +36,7 @@ pub(in crate::commands) fn merge(options: &Merge) -> Result<Verdict, CommandFail
     let mut suite = Suite::default();
     results.iter_mut().filter_map(|result| result.suite.take()).for_each(|part| suite.add(part));
     let merged = Merged { joined: results.len(), shards: count, problems, suite };
-    // If this fails, a signal ends the merge at once, and the shards' results are still there.
+    // If this fails, a signal ends the merge immediately. The shards' results remain on disk.
     let _ = stop_signal::listen();
     let mut campaign = Campaign::begin(&fuzz, Role::Merge(merged))?;
     // The shards report the files that no longer fail, so the merge needs only the causes.
@@ -48,15 +48,17 @@ pub(in crate::commands) fn merge(options: &Merge) -> Result<Verdict, CommandFail
     campaign.make_smaller()?;
     write_reports(&campaign, &options.out)?;
     ci::publish_summary(&options.out, &summary::campaign_page(&campaign.shown()))?;
-    eprintln!("the reports are in {}: begin with summary.md or index.html", options.out.display());
+    eprintln!("the reports are in {}: start with summary.md or index.html", options.out.display());
     campaign.conclude()?.exit()
 }
 
-/// The options of the shards' campaign, with the outputs of the merge.
+/// Returns the `fuzz` options that the shards used, with the output options of the merge.
 fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandFailed> {
     let words = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parsed(words.collect())? else {
-        return Err(CommandFailed::BadInput("error: the result is not of a campaign".to_owned()));
+        return Err(CommandFailed::BadInput(
+            "error: the result file does not come from a fuzzing campaign".to_owned(),
+        ));
     };
     Ok(Fuzz {
         out: merge.out.join("found"),
@@ -72,7 +74,7 @@ fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandF
 }
 
 impl Campaign<'_> {
-    /// Sums the results. A cause that one shard knows is known for all of them.
+    /// Adds up the shards' results. A cause that is known in one shard counts as known in all.
     fn join(&mut self, results: Vec<ShardResult>) {
         let longest = results.iter().map(|result| result.wall_ms).max().unwrap_or_default();
         self.took = Some(Duration::from_millis(longest));
@@ -87,13 +89,13 @@ impl Campaign<'_> {
         self.found = failures;
     }
 
-    /// Saves the example of each cause in the output folder, and runs it for its page.
+    /// Saves one example scenario per failure cause in the output directory, and reruns it to render its HTML page.
     fn save_examples(&mut self) -> Result<(), CommandFailed> {
         let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {
             let seed = example.attempt.seed;
             let scenario = self.scenario_of(seed)?;
-            // A saved file that is already there keeps its name and its comments.
+            // An existing saved file keeps its name and its comments.
             if !example.is_saved || self.remembered.scenario(seed) != Some(&scenario) {
                 self.write(seed, scenario.to_string(), None)?;
             }

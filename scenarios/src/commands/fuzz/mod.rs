@@ -1,12 +1,8 @@
-//! `scenarios fuzz`.
+//! `scenarios fuzz`: selects the faults and seeds of a fuzzing campaign, and runs it across processes and machines.
 //!
-//! Owns: which kinds of faults and which seeds a campaign has, and its exit code.
-//! Always holds: a campaign can be split over processes and machines.
-//! Deliberately does not know: what a run does, and how a campaign is shown.
-//!
-//! Reading order: this file, `campaign` (what becomes of outcomes), `remembered` (what was found
-//! before), `smaller` (what is found now), `worker` (the processes that run them), `known` (causes that do not fail a
-//! campaign), `reports`, and `merge` with `shards` (`scenarios merge`).
+//! Reading order: this file, `campaign` (handling of outcomes), `saved_failures` (regression scenarios), `shrink`
+//! (minimizing new failures), `worker` (worker processes), `known` (causes that do not fail a campaign), `reports`, and
+//! `merge` with `shards` (`scenarios merge`).
 
 mod campaign;
 mod generator;
@@ -41,9 +37,9 @@ pub(super) fn fuzz(options: &Fuzz) -> Result<Verdict, CommandFailed> {
     campaign(options, Role::Shard { folder: options.out.clone(), suite: None })?.exit()
 }
 
-/// A whole campaign, with its reports.
+/// Runs a complete fuzzing campaign and writes its reports.
 pub(super) fn campaign(options: &Fuzz, role: Role) -> Result<Over, CommandFailed> {
-    // Without it a signal ends the campaign at once, and what was found by then is on disk.
+    // Without a handler, a signal ends the campaign immediately. Failures found by then are already on disk.
     let _ = stop_signal::listen();
     let mut campaign = Campaign::begin(options, role)?;
     eprintln!("{}", crate::show::campaign::name(options));
@@ -54,7 +50,8 @@ pub(super) fn campaign(options: &Fuzz, role: Role) -> Result<Over, CommandFailed
     campaign.conclude()
 }
 
-/// The kinds of faults with these words in their names, or all, without those.
+/// Returns the randomly injectable fault kinds whose names match `only` (all if it is empty) and do not match
+/// `without`.
 pub(super) fn kinds(only: &[String], without: &[String]) -> Result<Vec<Fault>, CommandFailed> {
     let mut all = Fault::kinds();
     all.retain(|kind| kind.row().is_drawn);
@@ -69,8 +66,10 @@ fn select_kinds(
     let known: Vec<String> = all.iter().map(Fault::kind).collect();
     for word in only.iter().chain(without) {
         if !known.iter().any(|kind| kind.contains(word.as_str())) {
-            let text =
-                format!("error: no fault that is drawn is called `{word}`: {}", known.join(", "));
+            let text = format!(
+                "error: `{word}` matches none of the faults that can be injected randomly: {}",
+                known.join(", ")
+            );
             return Err(CommandFailed::BadInput(text));
         }
     }
@@ -83,7 +82,7 @@ fn select_kinds(
     Ok(all.into_iter().filter(wanted).collect())
 }
 
-/// The seeds of one share of a campaign.
+/// Returns the seeds that belong to this shard of the campaign.
 fn seeds(options: &Fuzz) -> impl Iterator<Item = u64> + Send + use<> {
     let (index, of, first) = (options.shard.index, options.shard.of, options.seed);
     let last = options.wanted().map_or(u64::MAX, |wanted| first.saturating_add(wanted - 1));

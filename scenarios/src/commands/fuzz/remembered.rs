@@ -1,8 +1,6 @@
-//! What earlier campaigns have found, which is tried first.
+//! Loads the failing scenarios that earlier campaigns saved, so that they run before new seeds.
 //!
-//! Owns: reading the files that lie in the folder of a campaign.
-//! Always holds: only files that a campaign has named, or that are known to fail, are run here; none is changed or
-//! deleted.
+//! Invariant: only files named `fuzz-SEED.scenario` or marked `known to fail` are run. No file is changed or deleted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,10 +14,10 @@ use crate::{
     text,
 };
 
-/// The failures of earlier campaigns.
+/// The failing scenarios that earlier campaigns saved in the output directory.
 #[derive(Default)]
 pub(super) struct Remembered {
-    /// The files that a campaign has named.
+    /// The scenarios from files named `fuzz-SEED.scenario`, by seed.
     by_seed: BTreeMap<u64, Scenario>,
     /// The files of any name that are marked `known to fail`, sorted by path.
     pub(super) known: Vec<KnownFile>,
@@ -30,11 +28,11 @@ pub(super) struct KnownFile {
     pub(super) path: PathBuf,
     pub(super) note: String,
     pub(super) task: Task,
-    /// Whether the file no longer has the name that a campaign gave it.
+    /// Whether the file is no longer named `fuzz-SEED.scenario`.
     pub(super) is_renamed: bool,
 }
 
-/// The scenarios in the folder that no campaign runs: somebody has renamed them, or they cannot be read.
+/// Returns the scenario files in `folder` that a campaign skips because they were renamed or cannot be parsed.
 pub(in crate::commands) fn left_out(folder: &Path) -> BTreeSet<PathBuf> {
     scenarios_in(folder).filter(|path| seed_of(path).is_none() || read(path).is_none()).collect()
 }
@@ -54,14 +52,15 @@ fn read(path: &Path) -> Option<Scenario> {
 }
 
 impl Remembered {
-    /// Reads them; a file that says nothing any more that can be read is left out with a word.
+    /// Loads the saved failures in `folder`. A `fuzz-SEED.scenario` file that cannot be parsed is skipped with a
+    /// warning.
     pub(super) fn in_folder(folder: &Path) -> Self {
         let mut remembered = Self::default();
         for path in scenarios_in(folder).collect::<BTreeSet<_>>() {
             let named_seed = seed_of(&path);
             let Some(scenario) = read(&path) else {
                 if named_seed.is_some() {
-                    eprintln!("left out, since it cannot be read: {}", path.display());
+                    eprintln!("skipping an unreadable scenario file: {}", path.display());
                 }
                 continue;
             };
@@ -84,13 +83,13 @@ impl Remembered {
         self.by_seed.keys().copied().collect()
     }
 
-    /// The tasks for the files that are not known to fail.
+    /// Returns a task for each saved scenario that is not marked `known to fail`.
     pub(super) fn tasks(&self) -> Vec<Task> {
         let unmarked = self.by_seed.iter().filter(|(_, scenario)| scenario.run_as.known.is_none());
         unmarked.map(|(seed, scenario)| task(*seed, scenario)).collect()
     }
 
-    /// The scenario of a seed.
+    /// Returns the saved scenario for `seed`, if there is one.
     pub(super) fn scenario(&self, seed: u64) -> Option<&Scenario> {
         self.by_seed.get(&seed)
     }

@@ -1,4 +1,4 @@
-//! The verdict of a campaign, and the reports and the shard result that it writes.
+//! Computes a fuzzing campaign's verdict, and writes its reports and shard result.
 
 use simulator::determinism::wall_time;
 
@@ -19,7 +19,7 @@ use crate::{
     stop_signal::{self, StopSignal},
 };
 
-/// The outcome of a campaign.
+/// The final outcome of a fuzzing campaign.
 pub(in crate::commands) struct Over {
     pub(in crate::commands) verdict: Verdict,
     pub(in crate::commands) stopped: Option<StopSignal>,
@@ -30,7 +30,7 @@ pub(in crate::commands) struct Over {
 }
 
 impl Over {
-    /// The verdict. A campaign that a signal stopped has not passed.
+    /// Returns the verdict, or an error if a signal stopped the campaign before anything failed.
     pub(super) fn exit(&self) -> Result<Verdict, CommandFailed> {
         match self.stopped {
             Some(signal) if self.verdict == Verdict::Pass => Err(CommandFailed::StoppedBy(signal)),
@@ -40,7 +40,7 @@ impl Over {
 }
 
 impl Campaign<'_> {
-    /// Writes the JUnit report as it stands.
+    /// Writes the JUnit report with the results so far, if `--junit` is set.
     pub(super) fn report(&self) -> Result<(), CommandFailed> {
         let Some(path) = &self.options.junit else { return Ok(()) };
         save(path, &show::junit(&self.shown())).map_err(|error| {
@@ -49,7 +49,7 @@ impl Campaign<'_> {
         })
     }
 
-    /// Writes the result for `scenarios merge` as it stands.
+    /// Writes the results so far to the shard's result file, for `scenarios merge`.
     pub(super) fn save_result(&self) -> Result<(), CommandFailed> {
         let Role::Shard { folder, suite } = &self.role else { return Ok(()) };
         if !self.options.wants_result.0 {
@@ -132,7 +132,7 @@ pub(super) fn own_build() -> Result<String, CommandFailed> {
     })
 }
 
-/// The options that all shards of one campaign share. `merge` continues the campaign with them.
+/// Returns the options that all shards of a campaign share. `merge` continues the campaign with them.
 fn shared_options(options: &Fuzz) -> Vec<String> {
     let given = [
         Some(format!("--seed={}", options.seed)),

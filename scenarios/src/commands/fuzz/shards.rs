@@ -8,7 +8,7 @@ use std::{
 
 use crate::fuzz::shard::{ShardResult, ShardState, is_result_file};
 
-/// A reason why the results are not one whole campaign.
+/// A reason why a set of shard results does not form one complete campaign.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Problem {
     #[error("failed to read {path}: {source}; check the path")]
@@ -23,10 +23,11 @@ pub(super) enum Problem {
     )]
     OtherBuild { path: PathBuf, build: String, own: String },
     #[error(
-        "{path} is from another campaign ({campaign}) than {first} ({expected}); leave one out"
+        "{path} is from a different campaign ({campaign}) than {first} ({expected}); remove one \
+         of them"
     )]
     OtherCampaign { path: PathBuf, campaign: String, first: PathBuf, expected: String },
-    #[error("shard {shard} is given twice, as {first} and as {second}; leave one out")]
+    #[error("shard {shard} is given twice, as {first} and as {second}; remove one of them")]
     Duplicate { shard: String, first: PathBuf, second: PathBuf },
     #[error("shard {0} is missing; add its folder, or run it again")]
     Missing(String),
@@ -40,7 +41,7 @@ pub(super) enum Problem {
     Incomplete { shard: String, why: &'static str },
 }
 
-/// The results that can be joined, and what is wrong with the set.
+/// The shard results that can be merged, and the problems found in the set.
 #[derive(Debug, Default)]
 pub(super) struct Shards {
     /// Each result with its file, by shard number.
@@ -49,7 +50,7 @@ pub(super) struct Shards {
 }
 
 impl Shards {
-    /// Reads all results in and below the folders. Only results of `build` are usable.
+    /// Reads all result files under `folders`, recursively. Only accepts results produced by `build`.
     pub(super) fn read(folders: &[PathBuf], build: &str) -> Self {
         let mut shards = Self::default();
         for folder in folders {
@@ -113,12 +114,16 @@ impl Shards {
             previous = number;
             let why = match result.state {
                 ShardState::Finished => continue,
-                ShardState::Running => "it was killed or is still running; run it to its end",
+                ShardState::Running => {
+                    "it was killed or is still running; let it run to completion"
+                }
                 ShardState::StoppedBySignal => "a signal stopped it; run it again",
                 ShardState::StoppedAtFirstFailure => {
                     "it stopped at its first failure; run it with --keep-going"
                 }
-                ShardState::NothingTested => "no run ended in its time; give a longer --for",
+                ShardState::NothingTested => {
+                    "no run finished within the time limit; increase --for"
+                }
             };
             self.problems.push(Problem::Incomplete { shard: format!("{number}/{count}"), why });
         }
@@ -126,7 +131,7 @@ impl Shards {
     }
 }
 
-/// The problem that the shards after `previous`, up to and including `last`, are missing.
+/// Returns an error for the missing shards after `previous`, up to and including `last`, if there are any.
 fn missing(previous: u64, last: u64, count: u64) -> Option<Problem> {
     match last - previous {
         0 => None,
@@ -141,8 +146,8 @@ fn campaign(result: &ShardResult) -> String {
     format!("{command} {} in {} shards", result.options.join(" "), result.shards)
 }
 
-/// The result files in and below a folder, sorted. Skips subfolders that cannot be read, such as
-/// `lost+found`: a result in one of them is reported as missing.
+/// Returns the sorted result files under `folder`. Skips unreadable subdirectories such as `lost+found`; a result in
+/// one is reported as missing.
 fn result_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -181,7 +186,7 @@ mod tests {
         serde_json::to_string(result).expect("JSON")
     }
 
-    /// The problems of a good first shard together with these files.
+    /// Returns the problems found when a valid first shard is read together with the files in `others`.
     fn problems(others: &[String]) -> Vec<Problem> {
         let root = tempfile::tempdir().expect("a folder");
         for (index, text) in [json(&result(1))].iter().chain(others).enumerate() {

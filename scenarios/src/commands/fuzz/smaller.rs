@@ -1,8 +1,6 @@
-//! What a campaign has found, made small.
+//! Shrinks a campaign's failures, one per cause, within the time limits.
 //!
-//! Owns: which failures are worth it, and how long.
-//! Always holds: something smaller takes the place of what was written only once it is found.
-//! Deliberately does not know: what can be left out of a scenario.
+//! Invariant: a saved scenario is only replaced after a smaller failing one has been found.
 
 use std::time::Duration;
 
@@ -24,14 +22,14 @@ use crate::{
     stop_signal,
 };
 
-/// Smaller scenarios that are tried for one failure.
+/// The maximum number of smaller scenarios to try per failure.
 const SHRINK_TRIES: u32 = 200;
 
-/// With less than this left of `--shrink-total`, no further cause is shrunk.
+/// Shrinking skips the remaining causes when less than this is left of `--shrink-total`.
 const MIN_TIME_LEFT: Duration = Duration::from_secs(1);
 
 impl Campaign<'_> {
-    /// Shrinks the example of each cause, one after the other, until `--shrink-total` is used up.
+    /// Shrinks the example of each failure cause in turn, until `--shrink-total` is used up.
     pub(super) fn make_smaller(&mut self) -> Result<(), CommandFailed> {
         if self.options.no_shrink {
             return Ok(());
@@ -39,7 +37,7 @@ impl Campaign<'_> {
         let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         let deadline = wall_time() + self.options.shrink_total.duration();
         for found in examples {
-            // What was lost once is lost each time.
+            // Skip runs that killed or hung their worker: every attempt would do so again.
             let was_small = found.is_saved || found.tried > 0;
             if found.attempt.lost || was_small || stop_signal::received().is_some() {
                 continue;
@@ -77,14 +75,16 @@ impl Campaign<'_> {
         let seed = found.attempt.seed;
         let limits =
             Limits { tries: SHRINK_TRIES, time, run: Duration::from_secs(self.options.limit_s) };
-        eprintln!("seed {seed}: making it smaller, for {} at most", short(time));
+        eprintln!("seed {seed}: shrinking for at most {}", short(time));
         let saved = self.scenario_of(seed)?;
         let scenario = Scenario { story: Vec::new(), run_as: RunAs::default(), ..saved };
         let arguments = arguments_of(self.options);
         let smallest =
             make_smaller(&scenario, &found.attempt, &limits, &arguments, &mut |tried, now| {
                 let left = faults(now);
-                self.tell(&format!("seed {seed}: {tried} smaller ones tried, {left} faults left"));
+                self.tell(&format!(
+                    "seed {seed}: {tried} smaller scenarios tried, {left} faults left"
+                ));
             });
         self.progress.clear();
         smallest.map_err(no_process)

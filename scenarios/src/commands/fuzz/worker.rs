@@ -1,8 +1,6 @@
-//! The processes of a campaign.
+//! The worker process of a fuzzing campaign: reads one JSON task per line and writes one JSON result per line.
 //!
-//! Owns: what makes this program one of them, and what it does then: a line of JSON for each that it
-//! reads.
-//! Always holds: the page of a failure is of the very run that failed.
+//! Invariant: a failure's HTML page is recorded during the failing run itself.
 
 use std::io::Write;
 
@@ -24,7 +22,7 @@ use crate::{
     scenario::parse,
 };
 
-/// The arguments that make this program a worker.
+/// Returns the command-line arguments that start this program as a worker.
 pub(in crate::commands) fn arguments(planted: Option<&'static Plant>) -> Vec<String> {
     let mut arguments = vec!["fuzz".to_owned(), "--worker".to_owned()];
     if let Some(plant) = planted {
@@ -33,7 +31,7 @@ pub(in crate::commands) fn arguments(planted: Option<&'static Plant>) -> Vec<Str
     arguments
 }
 
-/// The same, for the worker of a campaign.
+/// Returns the worker arguments for a campaign, including its generator and output options.
 pub(super) fn arguments_of(options: &Fuzz) -> Vec<String> {
     let mut arguments = arguments(options.planted);
     arguments.extend(Generator::arguments(options));
@@ -44,7 +42,7 @@ pub(super) fn arguments_of(options: &Fuzz) -> Vec<String> {
     arguments
 }
 
-/// Answers until nobody asks or listens any more.
+/// Runs tasks from standard input until standard input or standard output is closed.
 pub(super) fn work(options: &Fuzz, generator: &Generator) -> Verdict {
     let lines = std::io::stdin().lines().map_while(Result::ok);
     for task in lines.map_while(|line| serde_json::from_str::<Task>(&line).ok()) {

@@ -1,8 +1,7 @@
-//! What is told of a long life while it goes.
+//! Writes the periodic reports of a soak run, and enforces its memory and write-stall limits.
 //!
-//! Owns: the reports, and the limits that they are held to.
-//! Always holds: each report says how much memory this process has, so that what grows is seen; a
-//! life that ends early says why, in which episode, and how to live it again. What is found is on disk at once.
+//! Invariants: every report includes this process's memory use, so that leaks are visible. A run that ends early
+//! reports the reason, the episode and a reproduce command. Failures are saved immediately.
 
 use std::time::Duration;
 
@@ -28,12 +27,12 @@ pub(super) struct Diary<'a> {
     next: Duration,
     began: Duration,
     beginning: &'a Scenario,
-    /// What earlier processes have lived of it.
+    /// The totals of the earlier processes that this soak run resumes.
     before: Reached,
     reached: Reached,
     metrics: Metrics,
     last: Option<SoakProgress>,
-    /// Size of the largest file of a database since the last report, in bytes.
+    /// The size of the largest database file since the last report, in bytes.
     database: i64,
     episode: Current,
     progress: Progress,
@@ -63,10 +62,13 @@ impl<'a> Diary<'a> {
             episode: Current::default(),
             progress: Progress::on_stderr(),
         };
-        #[expect(clippy::disallowed_methods, reason = "days on the wall, for people")]
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the start time is shown to users as a wall-clock date"
+        )]
         let now = jiff::Timestamp::now();
         let Subject { world, seed, etcd_version, reproduce, .. } = &diary.subject;
-        let mut text = format!("seed {seed}, etcd {etcd_version}, world {world}, begun {now:.0}");
+        let mut text = format!("seed {seed}, etcd {etcd_version}, world {world}, started {now:.0}");
         let lived = diary.before.world;
         if !lived.is_zero() {
             text = format!("{text}, resumed after {}", span(lived));
@@ -111,7 +113,7 @@ impl<'a> Diary<'a> {
             }
             _ => {}
         }
-        // A real cluster has things to clean up first, and hears the signal itself.
+        // The `kube` world handles the signal itself, because it has to clean up first.
         if self.options.world != WorldKind::Kube
             && let Some(signal) = stop_signal::received()
         {
@@ -130,7 +132,7 @@ impl<'a> Diary<'a> {
         }
     }
 
-    /// Notes a failure, if it is worse than any before.
+    /// Records a failure in the checkpoint if it is worse than any earlier one.
     fn fail(&mut self, verdict: Verdict, why: &str) {
         if self.reached.failed.as_ref().is_none_or(|(known, _)| known.worse(verdict) != *known) {
             self.reached.failed = Some((verdict, why.to_owned()));
@@ -138,7 +140,7 @@ impl<'a> Diary<'a> {
         }
     }
 
-    /// The episode goes on after a rule was broken, and somebody may end this process before it is over.
+    /// Saves and reports a violation immediately, because the process may be killed before the episode ends.
     fn found(&mut self, violation: &Mark) {
         if matches!(self.reached.failed, Some((Verdict::Safety, _))) {
             return;
@@ -154,7 +156,7 @@ impl<'a> Diary<'a> {
         self.say(&line, &format!("VIOLATION  {why}"));
     }
 
-    /// One line, for whoever reads it: people, machines, and the folder.
+    /// Appends `line` to the soak log, and prints either `line` (with `--json`) or `text`.
     fn say(&mut self, line: &Value, text: &str) {
         self.progress.clear();
         if let Some(journal) = &mut self.journal {
@@ -178,7 +180,7 @@ impl<'a> Diary<'a> {
         let database = std::mem::take(&mut self.database).max(reached.database);
         let reached = self.reached.clone();
         let clients = &reached.clients;
-        // Clients pause between two writes by themselves.
+        // The normal interval between writes does not count as a stall.
         let pause = self.options.per.duration() / self.options.puts;
         let stall = Duration::from_millis(clients.longest_stall_ms).saturating_sub(pause);
         let mut line = json!({
@@ -196,8 +198,8 @@ impl<'a> Diary<'a> {
         let mib =
             memory.map_or("? MiB".to_owned(), |kib| format!("{:.1} MiB", kib as f64 / 1024.0));
         let mut text = format!(
-            "{:>8} in the world, {:>8.0} s on the wall: {} episodes, {} faults, {} backups proven, \
-             {} writes acknowledged, {} unknown, {} reads, longest stall {:.1} s, \
+            "{:>8} world time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
+             verified, {} writes acknowledged, {} unknown, {} reads, longest stall {:.1} s, \
              largest database {:.1} MiB, memory {mib}",
             span(reached.world),
             wall.as_secs_f64(),
@@ -223,10 +225,13 @@ impl<'a> Diary<'a> {
         let memory = memory.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
         let longest = self.options.longest_stall.filter(|longest| stall > longest.duration());
         memory
-            .map(|(has, most)| format!("{has} MiB of memory, and {most} MiB are allowed"))
+            .map(|(has, most)| format!("{has} MiB of memory in use; the limit is {most} MiB"))
             .or_else(|| {
                 longest.map(|it| {
-                    format!("no write for {:.1} s, and {it} are allowed", stall.as_secs_f64())
+                    format!(
+                        "no write was acknowledged for {:.1} s; the limit is {it}",
+                        stall.as_secs_f64()
+                    )
                 })
             })
     }
@@ -256,7 +261,7 @@ impl<'a> Diary<'a> {
             text.extend(self.episode.lines());
             text.extend(self.keep_the_episode(ran)?);
         }
-        // A real cluster calls a signal a crash, and nothing was found by that.
+        // The `kube` world reports an interruption as a crash, which must not be recorded as a failure.
         if let Some(why) = reason.filter(|why| !why.contains("the run was interrupted")) {
             self.fail(verdict, &why);
         }
@@ -264,14 +269,14 @@ impl<'a> Diary<'a> {
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
         let in_the_world = span(took);
         text.push(format!(
-            "{verdict_in_capitals}  {in_the_world} in the world, seed {seed}, etcd {version}"
+            "{verdict_in_capitals}  {in_the_world} world time, seed {seed}, etcd {version}"
         ));
         text.push(format!("reproduce: {}", self.subject.reproduce));
         self.say(&line, &text.join("\n"));
         Ok(verdict)
     }
 
-    /// Writes the episode that failed, and says where.
+    /// Saves the failed episode as a scenario and an HTML page, and returns a message with their paths.
     fn keep_the_episode(&self, ran: Ran) -> Result<Vec<String>, CommandFailed> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();
@@ -281,7 +286,7 @@ impl<'a> Diary<'a> {
         let file = journal.keep(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.keep(&format!("{name}.html"), &page)?;
         Ok(vec![format!(
-            "that episode alone: {}, with a picture: {}",
+            "standalone scenario for this episode: {}, HTML report: {}",
             file.display(),
             page.display()
         )])

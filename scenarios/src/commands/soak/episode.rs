@@ -1,7 +1,5 @@
-//! The episode that a long life is in.
-//!
-//! Owns: what is kept of it: enough to tell it, to draw it and to play it on a cluster of its own.
-//! Always holds: of earlier episodes nothing is kept.
+//! Records the current episode of a soak run, so that it can be reported and replayed on a new cluster. Earlier
+//! episodes are discarded.
 
 use std::time::Duration;
 
@@ -27,20 +25,20 @@ impl Current {
         self.recording.add(event.clone());
     }
 
-    /// What happened in it, in the words of a scenario; the beginning has none.
+    /// Describes the current episode as scenario sentences. Empty before the first episode.
     pub(super) fn lines(&self) -> Vec<String> {
         let Some(episode) = &self.episode else { return Vec::new() };
         let cluster = &episode.cluster;
         let mut lines = vec![format!(
-            "episode {}, which began with {} members of {}:",
+            "episode {}, which started with {} members on etcd {}:",
             episode.number, cluster.size, cluster.version
         )];
         lines.extend(episode.step.instructions.iter().map(|it| format!("  {it}")));
         lines
     }
 
-    /// A file that plays it on a new cluster, and its page. What it takes may be older than the
-    /// episode: then the life itself has to be lived again.
+    /// Returns a scenario that replays the episode on a new cluster, and its HTML page. A failure that depends on
+    /// earlier episodes only reproduces by rerunning the whole soak.
     pub(super) fn written(
         mut self,
         beginning: &Scenario,

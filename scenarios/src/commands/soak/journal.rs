@@ -1,10 +1,8 @@
-//! The folder of a long life.
+//! The output directory of a soak run: a JSON-lines log, the checkpoint, and the failed episode's scenario and HTML
+//! page.
 //!
-//! Owns: a line of JSON for each begin, report and end, and the episode that failed as a scenario and
-//! a page.
-//! Always holds: a line is on disk before the next hour begins; a life that begins in the folder of
-//! an earlier one has the next seed, so that nobody lives the same first day again and again.
-//! Deliberately does not know: what a report has in it.
+//! Invariants: log lines are written immediately. A run in the directory of an earlier one defaults to the next seed,
+//! so that restarts do not repeat the same first day.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -23,10 +21,10 @@ pub(super) struct Journal {
     lines: File,
 }
 
-/// The lines of all lives in a folder.
+/// The name of the JSON-lines log shared by all soak runs in a directory.
 pub(in crate::commands) const LINES: &str = "soak.jsonl";
 
-/// How far the last soak in a folder has got.
+/// The name of the file that stores the progress of the latest soak run.
 const REACHED: &str = "reached.json";
 
 impl Journal {
@@ -35,7 +33,7 @@ impl Journal {
             fs::create_dir_all(folder)?;
             let mut lines =
                 OpenOptions::new().append(true).create(true).open(folder.join(LINES))?;
-            // A line that was cut short must not take the next one with it.
+            // Terminate a truncated last line, so that it does not corrupt the next one.
             if fs::read(folder.join(LINES))?.last().is_some_and(|last| *last != b'\n') {
                 writeln!(lines)?;
             }
@@ -48,7 +46,7 @@ impl Journal {
         Ok(Self { folder: folder.to_owned(), lines })
     }
 
-    /// The seed after that of the last life here.
+    /// Returns the seed after that of the latest soak run in this directory.
     pub(super) fn next_seed(&self) -> Option<u64> {
         let lines = read(&self.folder).ok()?;
         let begins = lines.iter().filter(|line| line["what"] == "begin");
@@ -61,31 +59,32 @@ impl Journal {
         }
     }
 
-    /// How far the last soak here has got, if one has begun.
+    /// Loads the checkpoint of the latest soak run in this directory, if there is one.
     pub(super) fn reached(&self) -> Result<Option<Reached>, CommandFailed> {
         let path = self.folder.join(REACHED);
         match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map_err(|error| {
                 CommandFailed::BadInput(format!(
-                    "error: failed to read {}: {error}; without --resume a soak begins anew",
+                    "error: failed to read {}: {error}; omit --resume to start a new soak run",
                     path.display()
                 ))
             }),
         }
     }
 
-    /// Notes how far this one has got.
+    /// Saves the checkpoint. A failure is only logged.
     pub(super) fn reach(&self, reached: &Reached) {
         if let Err(error) = self.keep(REACHED, &serde_json::json!(reached).to_string()) {
             eprintln!("{error}");
         }
     }
 
-    /// Writes something beside the lines, and says where it is.
+    /// Writes a file into the output directory and returns its path.
     pub(super) fn keep(&self, name: &str, text: &str) -> Result<PathBuf, CommandFailed> {
         let path = self.folder.join(name);
-        // The name of a temporary file is random, and on a simulation's thread it would be drawn from the seed.
+        // Use another thread: on the simulation's thread, the random temporary file name would consume seeded
+        // randomness.
         let written = thread::scope(|scope| scope.spawn(|| save(&path, text)).join());
         let written = written.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         written.map_err(|error| {
@@ -95,7 +94,7 @@ impl Journal {
     }
 }
 
-/// Reads the lines of a folder; the last one may have been cut short.
+/// Reads the soak log in `folder`, skipping truncated lines.
 pub(in crate::commands) fn read(folder: &Path) -> io::Result<Vec<Value>> {
     let text = fs::read_to_string(folder.join(LINES))?;
     Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
@@ -118,7 +117,7 @@ mod tests {
         let mut journal = Journal::open(folder.path()).expect("opened");
         assert_eq!(journal.next_seed(), Some(8));
         journal.lines.write_all(b"{\"what\": \"beg").expect("written");
-        assert_eq!(journal.next_seed(), Some(8), "a line that was cut short says nothing");
+        assert_eq!(journal.next_seed(), Some(8), "a truncated line is ignored");
         let mut journal = Journal::open(folder.path()).expect("opened");
         journal.write(&json!({"what": "begin", "seed": 8}));
         assert_eq!(journal.next_seed(), Some(9));

@@ -1,7 +1,6 @@
-//! What Prometheus can ask a soak while it runs.
+//! The Prometheus endpoint of a soak run.
 //!
-//! Owns: the names of the metrics, and a small server.
-//! Always holds: the server has a thread of its own, so that nobody who asks changes what a seed gives.
+//! Invariant: the server runs on its own thread, so that scrapes do not affect the simulation's determinism.
 
 use std::{convert::Infallible, fmt, io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
@@ -28,25 +27,25 @@ use tokio::{
 use super::reached::Reached;
 use crate::memory::memory_kib;
 
-/// Connections at the same time; more of them wait.
+/// The maximum number of concurrent connections. Further ones wait.
 const CONNECTIONS: usize = 16;
 
-/// A connection serves one request, within this time.
+/// The time limit for a connection, which serves one request. Also the delay after a failed `accept`.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// What is told to whoever asks.
+/// The latest soak totals and database size, shared with the metrics server.
 #[derive(Clone, Default)]
 pub(super) struct Metrics(Arc<Mutex<(Reached, i64)>>);
 
 impl Metrics {
-    /// From now on this is told, with the size of the largest database.
+    /// Updates the exported totals and the size of the largest database.
     pub(super) fn set(&self, reached: &Reached, database: i64) {
         *self.0.lock() = (reached.clone(), database);
     }
 
-    /// Serves until the program ends, and says where.
+    /// Starts the metrics server on a background thread and returns its bound address.
     pub(super) fn serve(&self, address: SocketAddr) -> io::Result<SocketAddr> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = runtime.block_on(TcpListener::bind(address))?;
@@ -60,14 +59,14 @@ impl Metrics {
     }
 
     async fn serve_one(&self, accepted: io::Result<(TcpStream, SocketAddr)>) {
-        // Out of file descriptors, mostly: it passes, but not at once.
+        // `accept` usually fails because file descriptors ran out. Back off until some are free.
         let Ok((stream, _)) = accepted else { return sleep(PATIENCE).await };
         let answer = service_fn(|request| {
             std::future::ready(Ok::<_, Infallible>(self.answer(request.uri().path())))
         });
         let connection =
             http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), answer);
-        // A scraper that went away asks again.
+        // Ignore errors: the scraper will retry.
         let _ = timeout(PATIENCE, connection).await;
     }
 
@@ -75,7 +74,11 @@ impl Metrics {
         let (status, kind, body) = match (path == "/metrics").then(|| self.text()) {
             Some(Ok(text)) => (StatusCode::OK, OPEN_METRICS, text),
             Some(Err(why)) => (StatusCode::INTERNAL_SERVER_ERROR, "text/plain", why.to_string()),
-            None => (StatusCode::NOT_FOUND, "text/plain", "there is /metrics\n".to_owned()),
+            None => (
+                StatusCode::NOT_FOUND,
+                "text/plain",
+                "not found; the metrics are at /metrics\n".to_owned(),
+            ),
         };
         let mut response = Response::new(body);
         *response.status_mut() = status;
@@ -87,25 +90,42 @@ impl Metrics {
         let (reached, database) = self.0.lock().clone();
         let (mut registry, clients) = (Registry::with_prefix("soak"), reached.clients);
         for (name, help, count) in [
-            ("world_seconds", "Time that was lived and judged", reached.world.as_secs()),
-            ("episodes", "Episodes that came to their end", reached.episodes),
-            ("faults", "Faults that have hit somebody", reached.faults),
-            ("drills", "Backups that were restored and had everything", reached.drills),
+            (
+                "world_seconds",
+                "Soak time, on the world's clock, whose history has been checked",
+                reached.world.as_secs(),
+            ),
+            ("episodes", "Completed fault episodes", reached.episodes),
+            ("faults", "Faults that were injected", reached.faults),
+            ("drills", "Backups that were restored and verified", reached.drills),
             ("acknowledged_writes", "Writes that etcd has acknowledged", clients.acknowledged),
-            ("unknown_writes", "Writes without an answer", clients.unknown),
-            ("reads", "Reads with an answer", clients.reads),
-            ("failed_reads", "Reads without one", clients.failed_reads),
+            (
+                "unknown_writes",
+                "Writes without a response, whose outcome is unknown",
+                clients.unknown,
+            ),
+            ("reads", "Successful reads", clients.reads),
+            ("failed_reads", "Reads that failed or timed out", clients.failed_reads),
         ] {
             registry.register(name, help, ConstCounter::new(count));
         }
         let gap = clients.longest_stall_ms as f64 / 1000.0;
         let gauges = [
-            ("failed", "Whether something was found", f64::from(reached.failed.is_some())),
+            (
+                "failed",
+                "Whether the soak run has found a failure",
+                f64::from(reached.failed.is_some()),
+            ),
             ("longest_write_gap_seconds", "Longest time between two acknowledged writes", gap),
-            ("database_bytes", "Largest database of a member, lately", database as f64),
+            (
+                "database_bytes",
+                "Size of the largest member database in the latest sample",
+                database as f64,
+            ),
         ];
         let memory = memory_kib("self", "VmRSS:").map(|kib| (kib * 1024) as f64);
-        let memory = memory.map(|bytes| ("resident_memory_bytes", "Memory of this process", bytes));
+        let memory =
+            memory.map(|bytes| ("resident_memory_bytes", "Resident memory of this process", bytes));
         for (name, help, value) in gauges.into_iter().chain(memory) {
             registry.register(name, help, ConstGauge::new(value));
         }

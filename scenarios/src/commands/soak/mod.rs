@@ -1,10 +1,9 @@
-//! `scenarios soak`.
+//! `scenarios soak`: runs one cluster for a long time, with repeated episodes of faults.
 //!
-//! Owns: a long life from its options to its exit code.
-//! Always holds: the same options and seed give the same life in the world `sim`.
+//! In the world `sim`, the same options and seed give the same run.
 //!
-//! Reading order: this file, `diary` (what is told), `episode` (what is kept of the one it is in), `journal` (the
-//! folder), `reached` (what is resumed), `metrics`.
+//! Reading order: this file, `reporter` (periodic reports), `episode` (the current episode), `journal` (the output
+//! directory), `checkpoint` (the state for `--resume`), `metrics`.
 
 mod diary;
 mod episode;
@@ -71,7 +70,7 @@ pub(super) fn soak(options: &cli::Soak) -> Result<Verdict, CommandFailed> {
         ..Request::new(beginning(options, version), seed)
     };
     if options.world != WorldKind::Kube {
-        // Without it a signal ends the life without its last report.
+        // Without a handler, a signal ends the soak run before its final report.
         let _ = stop_signal::listen();
     }
     let mut diary = Diary::begin(options, subject, journal, &request.scenario, before, metrics);
@@ -81,7 +80,7 @@ pub(super) fn soak(options: &cli::Soak) -> Result<Verdict, CommandFailed> {
     diary.close(ran)
 }
 
-/// The verdict of a soak of which nothing is left to resume.
+/// Prints and returns the verdict of a resumed soak run that has already finished or failed.
 fn over_already(options: &cli::Soak, reached: Reached) -> Verdict {
     let (verdict, reason) = reached.failed.unzip();
     let verdict = verdict.unwrap_or(Verdict::Pass);
@@ -93,7 +92,9 @@ fn over_already(options: &cli::Soak, reached: Reached) -> Verdict {
     } else {
         reason.iter().for_each(|reason| println!("why: {reason}"));
         let (verdict, lived) = (verdict.to_string().to_uppercase(), diary::span(reached.world));
-        println!("{verdict}  this soak was over after {lived}; without --resume another begins");
+        println!(
+            "{verdict}  this soak run already ended after {lived}; omit --resume to start a new one"
+        );
     }
     verdict
 }
@@ -111,7 +112,7 @@ fn metrics(options: &cli::Soak) -> Result<Metrics, CommandFailed> {
     Ok(metrics)
 }
 
-/// The arguments without those that say where a soak is resumed, and from what.
+/// Removes `--resume` and the seed, duration, output and metrics options from the command-line arguments.
 fn of_one_life(mut typed: impl Iterator<Item = String>) -> Vec<String> {
     let mut words = Vec::new();
     while let Some(word) = typed.next() {
@@ -128,7 +129,7 @@ fn of_one_life(mut typed: impl Iterator<Item = String>) -> Vec<String> {
     words
 }
 
-/// The command as it was typed, with the seed that it has come to have.
+/// Describes the soak run for reports. The reproduce command is the typed command plus the seed actually used.
 fn subject(options: &cli::Soak, seed: u64, version: EtcdVersion, lasting: Duration) -> Subject {
     let mut words = vec!["scenarios".to_owned()];
     let typed = std::env::args().skip(1);
@@ -160,9 +161,9 @@ fn life(options: &cli::Soak, seed: u64, kinds: Vec<Fault>, upgrades: Vec<EtcdVer
         episodes: Arc::new(MadeUpEpisodes {
             seed,
             kinds,
-            // Most real classes of storage do not let them.
+            // Most real StorageClasses do not allow volume expansion.
             volumes_grow: options.world != WorldKind::Kube,
-            // Real databases would be written for it, gigabytes of them.
+            // Filling the database would write gigabytes of real database files.
             fills_up: options.world == WorldKind::Sim && !options.moments,
             goes_back: options.moments,
             upgrades,
@@ -179,7 +180,7 @@ fn upgrades(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
     upgrades
 }
 
-/// A cluster with clients, as it is before the first episode.
+/// Builds the scenario that creates the cluster and starts the clients before the first episode.
 fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
     let mut instructions = vec![CREATE.once()];
     instructions.extend(
@@ -189,7 +190,7 @@ fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
     let schedule = options.backups.map(|every| SCHEDULE.with([Value::Span(every)]));
     instructions.extend(schedule);
     Scenario {
-        story: vec!["A cluster that lives long.".to_owned()],
+        story: vec!["The initial cluster of a soak run.".to_owned()],
         run_as: RunAs { planted: options.planted.map(|it| it.name.to_owned()), ..RunAs::default() },
         cluster: Cluster {
             name: "demo".to_owned(),
@@ -207,18 +208,19 @@ fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
     }
 }
 
-/// What options do not go together.
+/// Rejects invalid or incompatible options.
 fn check(options: &cli::Soak) -> Result<(), CommandFailed> {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
-        "--etcd is the program that `--world process` runs; for other worlds say --etcd-version"
+        "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
     } else if options.planted.is_some() && options.world != WorldKind::Sim {
-        "bugs are planted in `--world sim` only"
+        "planted bugs require `--world sim`"
     } else if options.metrics.is_some() && options.world == WorldKind::Process {
-        "nobody reaches --metrics in the network of `--world process`: read soak.jsonl in --out"
+        "--metrics is unreachable inside the network namespace of `--world process`: read \
+         soak.jsonl in --out instead"
     } else if !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)) {
-        "--days and --hours together are from 0 to 3650 days"
+        "--days and --hours must add up to between 0 and 3650 days"
     } else if options.days == 0.0 && options.hours == 0.0 {
-        "say how long: --days or --hours, on the world's clock"
+        "set the duration with --days or --hours, on the world's clock"
     } else if let Some(Err(why)) = options.backups.map(schedule) {
         return Err(CommandFailed::BadInput(format!("error: --backups: {why}")));
     } else {

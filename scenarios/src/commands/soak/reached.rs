@@ -1,7 +1,6 @@
-//! How far a soak has got, over all the processes that have had a part in it.
+//! The checkpoint of a soak run: the totals and the failure that carry over to `--resume`.
 //!
-//! Owns: the counts that go on after `--resume`, and the first failure.
-//! Always holds: only time whose history was judged counts as lived.
+//! Invariant: elapsed time only counts once its client history has been checked.
 
 use std::time::Duration;
 
@@ -18,12 +17,12 @@ pub(super) struct Reached {
     pub(super) faults: u64,
     pub(super) drills: u64,
     pub(super) clients: Summary,
-    /// What went wrong first, and why.
+    /// The verdict and reason of the worst failure so far.
     pub(super) failed: Option<(Verdict, String)>,
 }
 
 impl Reached {
-    /// These counts, with those of a life that went on from here for so long on the wall.
+    /// Returns these totals plus the progress `more` of the current process, which has run for `wall`.
     pub(super) fn and(&self, more: &SoakProgress, wall: Duration) -> Self {
         Self {
             world: self.world + more.at,
