@@ -1,9 +1,9 @@
-//! Requests to the API server that wait for others.
+//! Tower layer that limits concurrent requests to the API server.
 //!
-//! Owns: how many are under way at once. Each has a connection of its own, which the client keeps from then on, and an
-//! operator that begins has something to ask for every cluster.
-//! Always holds: neither a watch nor the renewal of a Lease waits.
-//! Deliberately does not know: what is asked for, and for how long one waits; the deadline counts that too.
+//! Each request in flight needs a connection, which the client then keeps, and a starting operator has requests for
+//! every cluster. Time spent in the queue counts towards the request timeout.
+//!
+//! Invariants: watches and Lease requests bypass the limit.
 
 use std::{
     sync::Arc,
@@ -15,10 +15,10 @@ use http::{Request, Uri};
 use tokio::sync::Semaphore;
 use tower::{BoxError, Layer, Service};
 
-/// An answer takes milliseconds, so that this is enough for thousands a second.
+/// The maximum number of API requests in flight. A response takes milliseconds, so this allows thousands per second.
 const AT_ONCE: usize = 32;
 
-/// Has requests wait while many others are under way.
+/// Tower layer that queues API requests while 32 others are in flight.
 #[derive(Clone, Debug)]
 pub struct AtOnce(Arc<Semaphore>);
 
@@ -28,7 +28,7 @@ impl Default for AtOnce {
     }
 }
 
-/// A client's service whose requests wait.
+/// Tower service that acquires a permit before it sends an API request.
 #[derive(Clone, Debug)]
 pub struct Waiting<S> {
     service: S,
@@ -60,7 +60,7 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let waits = !is_watch(request.uri()) && !is_about_a_lease(request.uri());
         let turns = waits.then(|| Arc::clone(&self.turns));
-        // Nothing is sent before the answer is waited for.
+        // The request is not sent until its future is polled.
         let answer = self.service.call(request);
         let in_turn = async move {
             let _turn = match &turns {
@@ -116,8 +116,8 @@ mod tests {
         tokio::task::yield_now().await;
         let lease = ask("/apis/coordination.k8s.io/v1/namespaces/default/leases/etcd-operator");
         let renewed = timeout(Duration::from_millis(1500), lease).await;
-        assert!(renewed.is_ok_and(|answer| answer.is_ok()), "it had to wait");
+        assert!(renewed.is_ok_and(|answer| answer.is_ok()), "the Lease request was queued");
         assert!(all.await.expect("answers").iter().all(Result::is_ok));
-        assert_eq!(counters.1.load(SeqCst), AT_ONCE + 1, "and the lease");
+        assert_eq!(counters.1.load(SeqCst), AT_ONCE + 1, "the limit plus the Lease request");
     }
 }

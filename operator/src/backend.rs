@@ -1,7 +1,6 @@
-//! What the operator is handed from outside.
+//! The operator's external dependencies (Kubernetes, etcd and the wall clock) and their production implementations.
 //!
-//! Owns: the three seams (Kubernetes, etcd, calendar time) and their live implementations.
-//! Always holds: the operator reaches the world through these and tokio's clock, nothing else.
+//! Invariants: the operator reaches the outside world only through these and tokio's clock.
 
 use std::{fmt, future::Future, io::ErrorKind, pin::Pin, sync::Arc, time::Duration};
 
@@ -25,7 +24,7 @@ pub trait Dial: Send + Sync {
     /// Connects to `host:port`, where host is the address of the member's pod.
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>>;
 
-    /// The same over TLS. Whoever cannot says so.
+    /// Connects to `host:port` over TLS. The default implementation returns an error.
     fn dial_tls(
         &self,
         host: &str,
@@ -33,12 +32,12 @@ pub trait Dial: Send + Sync {
         tls: &TlsClient,
     ) -> BoxFuture<'_, Result<Client, Error>> {
         let _ = (host, port, tls);
-        let unable = Error::EndpointError("this way to a member knows no TLS".to_owned());
+        let unable = Error::EndpointError("this dialer does not support TLS".to_owned());
         Box::pin(std::future::ready(Err(unable)))
     }
 
-    /// Reads a page that `host:port` serves over HTTP. A member that serves no clients still serves its
-    /// metrics. Whoever cannot says so; then such a member counts as silent.
+    /// Sends an HTTP GET to `host:port` and returns the body. A member that serves no clients still serves its metrics.
+    /// The default implementation returns an error, so such a member counts as unresponsive.
     fn page(&self, host: &str, port: u16, path: &str) -> BoxFuture<'_, Result<String, PageFailed>> {
         let failed = PageFailed::Connect(ErrorKind::Unsupported.into());
         let _ = (host, port, path);
@@ -46,50 +45,51 @@ pub trait Dial: Send + Sync {
     }
 }
 
-/// Calendar time, for timestamps that people read.
+/// Source of wall-clock time, for human-readable timestamps.
 pub trait Clock: Send + Sync {
-    /// Now.
+    /// Returns the current time.
     fn now(&self) -> Timestamp;
 }
 
-/// The world as the operator sees it.
+/// The operator's handles to Kubernetes, etcd and the wall clock.
 #[derive(Clone)]
 pub struct Backend {
-    /// The API server.
+    /// Client for the Kubernetes API server.
     pub kube: kube::Client,
-    /// The way to a member.
+    /// Opens connections to etcd members.
     pub etcd: Arc<dyn Dial>,
-    /// Calendar time.
+    /// Source of wall-clock time.
     pub clock: Arc<dyn Clock>,
 }
 
-/// Time allowed for opening a connection. A pod on a lost node answers nothing at all.
+/// Timeout for opening a connection. A pod on a failed node never responds.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Time between two signs of life on an open connection, and time allowed for the answer.
+/// The HTTP/2 keep-alive interval, also used as the keep-alive timeout.
 pub const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// Dials members over TCP.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TcpDial;
 
-/// Where a member is, with the limits of its connection.
+/// Returns the gRPC endpoint of a member, with keep-alive configured.
 ///
 /// # Errors
-/// When the host cannot be part of a URL.
+///
+/// Fails if `host` is not valid in a URL.
 pub fn endpoint(host: &str, port: u16, over_tls: bool) -> Result<Endpoint, Error> {
     let bracketed = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let wrong = |error: &dyn fmt::Display| Error::EndpointError(error.to_string());
     let endpoint = Endpoint::from_shared(format!("http://{bracketed}:{port}"));
     let endpoint = endpoint
         .map_err(|error| wrong(&error))?
-        // A lost node never answers; without keep-alive its channel would be kept for ever.
+        // A failed node never responds; without keep-alive its channel would stay open forever.
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE);
     if !over_tls {
         return Ok(endpoint);
     }
-    // etcd looks at a client's certificate only in requests that say so.
+    // etcd uses the client certificate only for requests with the `https` scheme.
     let origin = format!("https://{bracketed}:{port}").parse();
     Ok(endpoint.origin(origin.map_err(|error: InvalidUri| wrong(&error))?))
 }
@@ -129,12 +129,12 @@ impl Dial for TcpDial {
     }
 }
 
-/// The system's calendar.
+/// A [`Clock`] that reads the system time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemClock;
 
 impl Clock for SystemClock {
-    #[expect(clippy::disallowed_methods, reason = "this is the clock that others are handed")]
+    #[expect(clippy::disallowed_methods, reason = "this is the production `Clock` implementation")]
     fn now(&self) -> Timestamp {
         Timestamp::now()
     }

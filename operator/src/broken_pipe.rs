@@ -1,4 +1,4 @@
-//! Quiet exit when the reader of a program's output has gone, as in `operator crd | head -1`.
+//! Exits quietly when stdout or stderr is a closed pipe, as in `operator crd | head -1`.
 
 /// The exit code that a shell reports for a program that SIGPIPE has ended.
 const EXIT_CODE: i32 = 128 + 13;

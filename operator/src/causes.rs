@@ -1,14 +1,13 @@
-//! An error as people read it.
+//! Formats error chains for users, and identifies permanent API server errors.
 //!
-//! Owns: putting its causes on one line, and which answers of the API server are final.
-//! Always holds: what etcd's client keeps inside of its errors is told too: without it, every member that cannot be
-//! reached is a "transport error". Of what the API server answers, its words are told and not its JSON.
+//! The chain includes the errors that `etcd-client` wraps; otherwise every unreachable member would show only
+//! "transport error". API server errors show their message, not their JSON.
 
 use std::error::Error;
 
 use kube::core::Status;
 
-/// An error with its causes, on one line.
+/// Formats an error and its sources on one line.
 #[must_use]
 pub fn chain(error: &(dyn Error + 'static)) -> String {
     let error = opened(error);
@@ -38,7 +37,7 @@ fn opened<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     }
 }
 
-/// The answer after which trying again cannot help: what was asked for is invalid, over a quota, or not allowed here.
+/// Returns the API server's response if retrying cannot help: the request is invalid, over quota or forbidden.
 pub(crate) fn refusal_of(error: &kube::Error) -> Option<&Status> {
     match error {
         kube::Error::Api(answer) if [400, 403, 422].contains(&answer.code) => Some(answer),

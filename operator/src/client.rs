@@ -1,8 +1,6 @@
-//! The operator's client of the API server.
+//! Builds the operator's Kubernetes client and its middleware stack.
 //!
-//! Owns: what is between the operator and kube's own client, and in which order.
-//! Always holds: whoever starts an operator makes its client here, whatever its bytes travel on, so that what a
-//! simulated one meets is what a live one meets.
+//! Production and simulation both build their client here, so they use the same layers in the same order.
 
 use http::{Request, Response};
 use kube::{
@@ -13,15 +11,15 @@ use tower::{BoxError, Service, util::MapResponseLayer};
 
 use crate::{at_once::AtOnce, deadline::Deadline, metrics::Metrics, server_clock::ServerClock};
 
-/// Has kube's own client hand on every answer. By default it keeps 429, 503 and 504 to itself, and asks again and again:
-/// but "the disruption budget allows no eviction now" is an answer.
+/// Disables kube's automatic retries of 429, 503 and 504. The operator must see these responses, such as a 429 for an
+/// eviction that a PodDisruptionBudget blocks.
 #[must_use]
 pub fn configured(mut config: Config) -> Config {
     config.default_retry = false;
     config
 }
 
-/// The client, on top of one that reaches the API server.
+/// Builds the Kubernetes client with the metrics, server clock, concurrency limit and timeout layers.
 pub fn client<S, B>(reaches: ClientBuilder<S>, metrics: &Metrics, clock: &ServerClock) -> Client
 where
     S: Service<Request<Body>, Response = Response<B>> + Send + 'static,
@@ -38,7 +36,7 @@ where
         .build()
 }
 
-/// Has the clock follow every answer.
+/// Returns a layer that updates `clock` from every API server response.
 pub fn listening<B>(
     clock: &ServerClock,
 ) -> MapResponseLayer<impl Fn(Response<B>) -> Response<B> + Clone + use<B>> {

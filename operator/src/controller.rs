@@ -1,10 +1,9 @@
-//! The driver: observe, validate, plan, execute, report.
+//! The controller: runs watches, leader election and reconciles (observe, validate, plan, execute, report). The planner
+//! makes all decisions.
 //!
-//! Owns: the watches, the reconcile of one cluster, when to look again, and acting only while it leads.
-//! Always holds: a change in Kubernetes wakes the reconcile at once; a reconcile that changed something is
-//! followed by another at once; nothing waits for a fixed step of time. An operator that loses its
-//! lease drops its reconciles and its caches in the same instant, and begins anew when it leads again.
-//! Deliberately does not know: what to do; that is the planner's.
+//! Invariants: a change in Kubernetes triggers a reconcile immediately, and so does a reconcile that changed something;
+//! no step waits for a fixed tick. An operator that loses its Lease drops its reconciles and caches immediately, and
+//! starts from scratch when it leads again.
 
 mod announce;
 mod backups;
@@ -66,25 +65,25 @@ pub(crate) use surroundings::{Surroundings, wanted};
 pub(crate) use watches::MANAGED_BY_SELECTOR;
 use watches::Watches;
 
-/// How the operator runs.
+/// Runtime configuration of the operator.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The namespace to work in, or several with commas between them; all of them when None.
+    /// Comma-separated namespaces to watch, or `None` for all namespaces.
     pub namespace: Option<String>,
     /// DNS domain of the Kubernetes cluster.
     pub domain: String,
-    /// Longest time between two looks at a healthy cluster. A quorum that is lost without a sign,
-    /// as when processes freeze, is seen at the next look; with its deadlines that is within 15 s.
+    /// The maximum interval between reconciles of a healthy cluster. A silent quorum loss, such as from frozen
+    /// processes, is detected by the next one: within 15 s including timeouts.
     pub look_every: Duration,
-    /// The Lease to hold while acting; None when no other operator works on the same clusters.
+    /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<Leadership>,
-    /// Where numbers are kept.
+    /// The operator's Prometheus metrics.
     pub metrics: Metrics,
-    /// Image of the operator: pods that make and fetch backups run in it.
+    /// The operator's own image, in which backup and restore pods run.
     pub agent_image: Option<String>,
-    /// When nodes pull it, where that is not what Kubernetes does by itself.
+    /// The `imagePullPolicy` of backup and restore pods, or `None` for the Kubernetes default.
     pub agent_pull_policy: Option<String>,
-    /// Environment variables of these pods: the proxies that lead to stores.
+    /// Environment variables for backup and restore pods: the proxy settings for backup stores.
     pub agent_variables: BTreeMap<String, String>,
 }
 
@@ -104,7 +103,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// One for each namespace that is watched.
+    /// Returns one copy of the options for each watched namespace.
     fn by_namespace(&self) -> Vec<Self> {
         let names = self.namespace.iter().flat_map(|names| names.split(','));
         let names = names.map(str::trim).filter(|name| !name.is_empty());
@@ -117,11 +116,12 @@ impl Options {
     }
 }
 
-/// Why the operator cannot begin yet.
+/// An error that keeps the controller from starting.
 #[derive(Debug, thiserror::Error)]
 enum NotYet {
     #[error(
-        "failed to list EtcdClusters, there is no such resource: install the CRD with `operator crd | kubectl apply --server-side -f -`"
+        "failed to list EtcdClusters because the resource does not exist: install the CRD with \
+         `operator crd | kubectl apply --server-side -f -`"
     )]
     NoCrd,
     #[error("failed to list EtcdClusters")]
@@ -140,38 +140,38 @@ impl From<kube::Error> for NotYet {
 struct Context {
     backend: Backend,
     options: Options,
-    /// One for all reconciles: it remembers what it has told, and counts what it tells again.
+    /// Event recorder. All reconciles share it, so that repeated events are aggregated.
     events: Recorder,
     clusters: Store<EtcdCluster>,
     stores: Stores,
     filled: CachesSynced,
     connections: Connections,
     memory: Memory,
-    /// Asked before each change of etcd; the client of Kubernetes asks by itself.
+    /// Checked before each change to etcd. The Kubernetes client checks the Lease itself.
     lease: LeaseGuard,
-    /// Whether the CRD in the cluster is older than this operator: see [`put_status`].
+    /// Tracks whether the installed CRD is older than this operator; see [`status_patch`].
     old_crd: OldCrd,
 }
 
-/// Clusters that are worked on at the same time. Each has connections and objects in memory meanwhile,
-/// and an operator that begins has something to do for all. A member that is away holds its reconcile up for
-/// two seconds, so a few dozen of such clusters do not hold up the others.
+/// The maximum number of clusters that are reconciled concurrently. This bounds connections and memory at startup, when
+/// every cluster is due. An unreachable member delays its reconcile by 2 s, so a few dozen such clusters do not starve
+/// the others.
 const RECONCILES_AT_ONCE: u16 = 64;
 
-/// Time that reconciles have to come to their end when the operator is stopped. A reconcile that is cut
-/// short does no harm, so this is short: the next operator is waiting.
+/// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the
+/// next leader is waiting.
 const LAST_RECONCILES: Duration = Duration::from_secs(2);
 
-/// An API server that refuses is spared the next attempt this long, however often the cluster changes
-/// meanwhile: a change ends every other pause.
+/// Delay after a failed reconcile, to protect the API server. Unlike a requeue delay, a watch event cannot cut it
+/// short.
 const SPARED: Duration = Duration::from_millis(100);
 
-/// Between two attempts to begin, at first and at most.
+/// Initial delay between startup checks. It doubles up to `MAX_STARTUP_RETRY_DELAY`.
 const BEGIN_AGAIN: Duration = Duration::from_millis(250);
 const BEGIN_AGAIN_AT_MOST: Duration = Duration::from_secs(5);
 
-/// Runs until `shutdown` completes. Where the API server is away, or the CRD is not installed yet,
-/// it waits for them; readiness and the log say so.
+/// Runs the operator until `shutdown` completes. If the API server is unreachable or the CRD is missing, it waits and
+/// reports that through readiness and the log.
 pub async fn run(
     backend: Backend,
     options: Options,
@@ -204,7 +204,7 @@ async fn ready_to_begin(backend: &Backend, options: &Options) {
         let why = crate::causes::chain(&NotYet::from(error));
         options.metrics.stands(Standing::Unable(why.clone()));
         if why != told {
-            warn!("{why}; waiting for it");
+            warn!("{why}; retrying");
             told = why;
         }
         tokio::time::sleep(pause).await;
@@ -213,7 +213,7 @@ async fn ready_to_begin(backend: &Backend, options: &Options) {
     options.metrics.stands(Standing::Starting);
 }
 
-/// Works while the lease is held. What a lost lease interrupts is dropped wherever it stands.
+/// Runs the controllers whenever this operator holds the Lease. Losing the Lease cancels all work in progress.
 async fn lead<F>(backend: &Backend, options: &Options, lease: &Lease, shutdown: Shared<F>)
 where
     F: Future<Output = ()> + Send + Sync + 'static,
@@ -232,7 +232,7 @@ where
             }
             lost = lease.keep(&mut held) => {
                 options.metrics.stands(Standing::Unable(lost.to_string()));
-                warn!(%lost, "not leading any more");
+                warn!(%lost, "lost leadership");
             }
         }
     }
@@ -336,7 +336,7 @@ async fn reconcile(
     Ok(requeue)
 }
 
-/// Kubernetes did not take a write: again soon, and later each time it fails in a row.
+/// Requeues a failed reconcile with a delay that grows with consecutive failures.
 fn on_error(cluster: Arc<EtcdCluster>, failed: &ReconcileFailed, context: Arc<Context>) -> Requeue {
     let class = failed.class();
     let longest = context.options.look_every;

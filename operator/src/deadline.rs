@@ -1,11 +1,10 @@
-//! Requests to the API server that come to an end.
+//! Tower layer that puts a timeout on every request to the API server.
 //!
-//! Owns: a layer for the client, and that the client hands on what the API server answers.
-//! Always holds: whoever asks hears something within [`ANSWER_WITHIN`], also on a connection whose other end
-//! has lost its power: TCP itself gives such a one up after a quarter of an hour. What goes through admission has
-//! [`WRITTEN_WITHIN`].
-//! Deliberately does not know: what is asked for. Watches last, and end by themselves; only the head of their answer
-//! is waited for here, which the API server sends before any event (`HandleHTTP` in apiserver's `handlers/watch.go`).
+//! Invariants: a request ends within [`REQUEST_TIMEOUT`], or [`ADMISSION_TIMEOUT`] if it goes through admission. This
+//! holds even on a dead connection, which TCP gives up only after 15 minutes.
+//!
+//! For a watch, the timeout covers only the response headers, which the API server sends before any event (`HandleHTTP`
+//! in apiserver's `handlers/watch.go`).
 
 use std::{
     task::{Context, Poll},
@@ -17,29 +16,30 @@ use http::{Method, Request, Response, Uri};
 use tokio::time::timeout;
 use tower::{BoxError, Layer, Service};
 
-/// Longer than a busy API server takes.
+/// Timeout for API reads, status writes and events. It is longer than a busy API server takes.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(15);
-/// Longer than admission webhooks take that do not answer: they are asked one after the other, for 10 s each by default,
-/// for 30 s at most (Kubernetes documentation, "Dynamic Admission Control", timeouts).
+/// Timeout for writes that go through admission. It outlasts unresponsive webhooks, which are called in sequence for 10
+/// s each by default and 30 s at most (Kubernetes documentation, "Dynamic Admission Control", timeouts).
 pub const WRITTEN_WITHIN: Duration = Duration::from_secs(35);
 
-/// Nobody has answered.
+/// The API server did not respond within [`REQUEST_TIMEOUT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the API server gave no answer within {ANSWER_WITHIN:?}")]
 pub struct NoAnswer;
 
-/// Something was to be made or changed, and nobody says that it was.
+/// The API server did not confirm a write within [`ADMISSION_TIMEOUT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the API server gave no answer within {WRITTEN_WITHIN:?}; it may wait for admission webhooks that are away"
+    "the API server gave no answer within {WRITTEN_WITHIN:?}; it may be waiting for an \
+     unavailable admission webhook"
 )]
 pub struct NotWritten;
 
-/// Gives every request a deadline.
+/// Tower layer that puts a timeout on every API request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Deadline;
 
-/// A client's service whose requests end.
+/// Tower service that fails API requests that exceed their timeout.
 #[derive(Clone, Debug)]
 pub struct Bounded<S>(S);
 
@@ -81,7 +81,7 @@ where
     }
 }
 
-/// Whether others may have a say in it. What the operator tells of a cluster is nobody else's concern.
+/// Whether admission webhooks may delay the request. Reads, status writes and events are assumed not to be intercepted.
 fn is_admitted(method: &Method, uri: &Uri) -> bool {
     let tells = uri.path().ends_with("/status") || uri.path().starts_with("/apis/events.k8s.io/");
     *method != Method::GET && !tells
@@ -110,13 +110,13 @@ mod tests {
     use super::*;
     use crate::client::configured;
 
-    /// What comes of a request that nobody answers, and after how long.
+    /// Sends a request to a server that never responds. Returns the error and the elapsed time.
     async fn ask(method: Method, uri: &str) -> (BoxError, Duration) {
         let silent = service_fn(|_: Request<()>| pending::<Result<Response<()>, Infallible>>());
         let request = Request::builder().method(method).uri(uri);
         let (request, sent) = (request.body(()).expect("a request"), Instant::now());
         let answer = Deadline.layer(silent).oneshot(request).await;
-        (answer.expect_err("nobody answers"), sent.elapsed())
+        (answer.expect_err("the request times out"), sent.elapsed())
     }
 
     #[tokio::test(start_paused = true)]
@@ -141,7 +141,7 @@ mod tests {
         }
     }
 
-    /// Has no room in a budget, whoever asks.
+    /// Answers every request with 429, as for an exhausted PodDisruptionBudget.
     async fn refuse(listener: TcpListener, asked: Arc<AtomicUsize>) {
         let body = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","message":"no","reason":"TooManyRequests","code":429}"#;
         let answer = format!(

@@ -1,45 +1,44 @@
-//! What a cluster goes by where its spec leaves an option of etcd out.
+//! Defaults for the etcd options that a spec omits: compaction, quota, snapshot count and hash checks.
 //!
-//! Owns: how much history is kept, how large a database may become, and whether members compare their data.
-//! Always holds: a cluster keeps the defaults that it began with. History that was compacted does not come back, and
-//! a database that is larger than a new quota takes no writes.
-//! Deliberately does not know: which ones a cluster began with.
+//! Invariants: a cluster keeps the defaults that it was created with. Compacted history cannot be recovered, and a
+//! database that exceeds a new quota rejects writes.
 
 use crate::{
     api::{AutoCompactionMode, EtcdOptions, longer_log},
     version::MOST_LEARNERS,
 };
 
-/// Which defaults a cluster has.
+/// The set of etcd option defaults that a cluster was created with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Defaults {
-    /// etcd's own: all history, in up to 2 GiB.
+    /// etcd's own defaults: no compaction, and a 2 GiB quota.
     #[default]
     Etcd,
-    /// What lets a cluster run for years without anybody who looks after it.
+    /// Defaults for unattended operation: one hour of history, a quota based on the volume size, and hash checks.
     Lasting,
-    /// The same, and history that is counted in revisions comes to an end too.
+    /// Like `Lasting`, but also limits the history when compaction is by revision.
     Bounded,
-    /// etcd's own, as in the cluster that this one has joined. Members that allow more learners than others would come to
-    /// another membership than they.
+    /// etcd's own defaults, to match the external cluster that this one joined. Members with different learner limits
+    /// would disagree on the membership.
     Joined,
 }
 
-/// What etcd's documentation begins with ("Maintenance", auto compaction).
+/// Default retention for periodic compaction: the first example in etcd's documentation ("Maintenance", auto
+/// compaction).
 const HISTORY: &str = "1h";
-/// The same where history is counted in revisions: etcd keeps all of it for whoever names that mode and no number.
+/// Default retention for compaction by revision. Without a number, etcd keeps all history in that mode.
 const REVISIONS: &str = "10000";
-/// etcd's own from 3.6 on. With ten times as many, as in 3.5, the log outgrows small volumes.
+/// Default `snapshot-count`, as in etcd 3.6. With the tenfold default of 3.5, the WAL outgrows small volumes.
 const SNAPSHOT_COUNT: i64 = 10_000;
 
-/// What a volume has beside the database: the log, in files of 64 MB of which etcd keeps five and makes one ahead.
+/// Volume space reserved for the WAL: etcd keeps five 64 MB files and preallocates one more.
 const LOG: i128 = 512 << 20;
-/// More is not recommended (etcd documentation, "System limits").
+/// The largest default quota. etcd recommends no more (etcd documentation, "System limits").
 const LARGEST: i128 = 8 << 30;
 const SMALLEST: i128 = 16 << 20;
 
 impl Defaults {
-    /// What the objects of a cluster say of its defaults. etcd's own need no word.
+    /// Returns the name that records these defaults on a cluster's objects, or `None` for etcd's own.
     #[must_use]
     pub fn word(self) -> Option<&'static str> {
         match self {
@@ -50,20 +49,20 @@ impl Defaults {
         }
     }
 
-    /// The defaults that go by this word. A later release may know others, and goes on from these.
+    /// Parses a recorded name. An unknown name comes from a later release, and maps to the newest defaults.
     #[must_use]
     pub fn of(word: &str) -> Self {
         let known = [Self::Lasting, Self::Joined];
         known.into_iter().find(|it| it.word() == Some(word)).unwrap_or(Self::Bounded)
     }
 
-    /// Learners that members allow at once. Older releases have a limit of their own.
+    /// Returns the maximum number of concurrent learners. Older etcd releases have their own limit.
     #[must_use]
     pub fn learners(self) -> usize {
         if self == Self::Joined { 1 } else { MOST_LEARNERS }
     }
 
-    /// What has a database take more.
+    /// Returns advice for the user on how to raise the database quota.
     #[must_use]
     pub fn larger_quota(self) -> &'static str {
         match self {
@@ -71,12 +70,13 @@ impl Defaults {
                 "raise spec.options.quotaBackendBytes, if the volumes have room for more"
             }
             Self::Lasting | Self::Bounded => {
-                "raise spec.storage.size, which the quota follows unless spec.options.quotaBackendBytes is set"
+                "raise spec.storage.size, which determines the quota unless \
+                 spec.options.quotaBackendBytes is set"
             }
         }
     }
 
-    /// What members are started with on volumes of this many bytes.
+    /// Returns `options` with the defaults filled in, for volumes of `volume` bytes.
     #[must_use]
     pub fn complete(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
         let mut options = options.clone();
@@ -98,18 +98,18 @@ impl Defaults {
     }
 }
 
-/// Bytes that a volume has for databases, of which there is a second copy now and then.
+/// Returns the bytes of a volume that are available for the database and its temporary second copy.
 pub(crate) fn room_for_databases(volume: i128) -> i128 {
     volume - LOG.min(volume / 2)
 }
 
-/// Bytes of a volume that has room for two copies of this one.
+/// Returns the volume size in bytes that fits the WAL and two copies of a database of this size.
 pub(crate) fn volume_for(database: i64) -> i128 {
     LOG + 2 * i128::from(database)
 }
 
-/// The largest database of which a volume has room for a second copy: one that is defragmented, or sent to a member
-/// that was away, is written beside the one that is there.
+/// Returns the largest quota that leaves room for a second copy of the database, which defragmentation and incoming
+/// snapshots write next to the first.
 fn quota(volume: i128) -> i64 {
     let quota = (room_for_databases(volume) / 2).clamp(SMALLEST, LARGEST);
     i64::try_from(quota).unwrap_or(i64::MAX)
@@ -146,7 +146,7 @@ mod tests {
             let completed = defaults.complete(&by_revision, 1 << 30);
             completed.auto_compaction_retention
         };
-        assert_eq!(history(Defaults::Lasting), None, "as it began");
+        assert_eq!(history(Defaults::Lasting), None, "`Lasting` keeps all revisions");
         assert_eq!(history(Defaults::Bounded).as_deref(), Some("10000"));
         let nothing = EtcdOptions::default();
         assert_eq!(Defaults::Etcd.complete(&nothing, 1 << 30), nothing);

@@ -1,9 +1,7 @@
-//! The operator's own CustomResourceDefinitions, installed and kept up to date by itself.
+//! Installs and upgrades the operator's CRDs ([`crate::api`]), and reports those that are missing or outdated.
 //!
-//! Owns: when a definition in a cluster is replaced, and telling when one is missing or older than this operator.
-//! Always holds: only an older one is replaced, so two releases side by side do not write over each other. None is
-//! ever deleted: Kubernetes would delete every EtcdCluster with it, and with them their members.
-//! Deliberately does not know: what is in it; see [`crate::api`].
+//! Invariants: only an older CRD is replaced, so two releases running side by side do not overwrite each other. A CRD
+//! is never deleted, because Kubernetes would delete every EtcdCluster and its members with it.
 
 use std::time::Duration;
 
@@ -22,34 +20,35 @@ use crate::{
     resources::FIELD_MANAGER,
 };
 
-/// Between two looks. An older definition drops fields from every object that is written meanwhile.
+/// Interval between CRD checks. An outdated CRD prunes fields from every object that is written in the meantime.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// What became of it.
+/// The result of installing CRDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Installed {
-    /// There was none, or an older one.
+    /// The CRD was missing or outdated, and has been installed.
     Now,
-    /// It is of this release, or of a later one.
+    /// The installed CRD is from this release or a later one.
     Already,
-    /// The operator may not write it: an administrator does.
+    /// The operator may not write the CRD, so an administrator must install it.
     NotAllowed,
 }
 
-/// How a definition stands to this operator.
+/// The state of an installed CRD, relative to this operator's release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
     Missing,
     Older,
     Current,
-    /// It is there, and nobody says of which release.
+    /// The CRD exists, but the operator may not read its revision.
     Unknown,
 }
 
-/// Installs every definition of which the cluster has none that is as new.
+/// Installs every CRD that is missing or outdated.
 ///
 /// # Errors
-/// When the API server does not answer, or refuses for another reason than rights.
+///
+/// Fails if an API request fails for a reason other than missing permissions.
 pub async fn install(kube: &Client) -> Result<Installed, kube::Error> {
     let mut all = Installed::Already;
     for wanted in api::crds() {
@@ -61,25 +60,24 @@ pub async fn install(kube: &Client) -> Result<Installed, kube::Error> {
     Ok(all)
 }
 
-/// What is kept an eye on.
+/// Periodically checks the operator's CRDs, and reinstalls or reports those that are missing or outdated.
 pub struct Watched {
     names: [String; 3],
     may_install: bool,
-    /// Whether they were looked at before.
+    /// Whether the CRDs have been checked at least once.
     known: bool,
-    /// What the log has said last.
+    /// The last warning that was logged, to avoid repeating it.
     told: Option<String>,
 }
 
 impl Watched {
-    /// The definitions of this operator. It installs them itself if it is to, and may.
+    /// Creates a monitor. With `may_install`, it also installs the CRDs, if RBAC allows that.
     #[must_use]
     pub fn new(may_install: bool) -> Self {
         Self { names: api::crds().map(|crd| crd.name_any()), may_install, known: false, told: None }
     }
 
-    /// Looks again and again for as long as the operator runs: somebody may delete a definition, or put an older one
-    /// there.
+    /// Checks the CRDs for as long as the operator runs, because they can be deleted or downgraded at any time.
     pub async fn keep(mut self, kube: Client, metrics: Metrics) {
         loop {
             sleep(LOOK_EVERY).await;
@@ -87,8 +85,8 @@ impl Watched {
         }
     }
 
-    /// Sees to it that the definitions are there, and as new as this operator. What it cannot put right it says: in its
-    /// log, to whoever asks whether it is ready, and as a metric.
+    /// Checks that the CRDs exist and are up to date. Problems that it cannot fix are reported in the log, the
+    /// readiness probe and a metric.
     pub async fn look(&mut self, kube: &Client, metrics: &Metrics) {
         let (mut lacking, mut unknown) = (None, None);
         for name in &self.names {
@@ -119,11 +117,12 @@ impl Watched {
         metrics.lacks(lacking);
     }
 
-    /// What is left to be told.
+    /// Tries to install a missing or outdated CRD. Returns the problem if it remains.
     async fn put_right(&self, kube: &Client, name: &str, found: Found) -> Option<Lacking> {
         let trouble = match found {
             Found::Missing if self.known => format!(
-                "the CustomResourceDefinition {name} was deleted, and Kubernetes deletes every such resource with it; volumes with the retentionPolicy Retain are kept"
+                "the CustomResourceDefinition {name} was deleted, so Kubernetes deletes all \
+                 resources of that kind; volumes with the retentionPolicy Retain are kept"
             ),
             Found::Missing => format!("there is no CustomResourceDefinition {name}"),
             _ => format!(
@@ -138,7 +137,7 @@ impl Watched {
         let why = match done {
             Ok(Installed::Already) => return None,
             Ok(Installed::Now) => {
-                info!("{trouble}; the one of this release is installed now");
+                info!("{trouble}; installed this release's CRD");
                 return None;
             }
             Ok(Installed::NotAllowed) => format!(
@@ -162,7 +161,7 @@ async fn look(kube: &Client, name: &str) -> Result<Found, kube::Error> {
     }
 }
 
-/// Everybody may ask which resources there are, also who may not read their definitions.
+/// Checks through API discovery whether a CRD exists. Unlike reading the CRD, discovery needs no permissions.
 async fn discover(kube: &Client, name: &str) -> Result<Found, kube::Error> {
     let version = EtcdCluster::api_version(&());
     let resources = match kube.list_api_group_resources(&version).await {
@@ -202,7 +201,7 @@ fn not_allowed(error: kube::Error) -> Result<Installed, kube::Error> {
     }
 }
 
-/// The first release wrote none.
+/// Returns the revision in a CRD's annotation. Defaults to 1, because the first release did not set it.
 fn revision(definition: &impl ResourceExt) -> u32 {
     let written = definition.annotations().get(api::CRD_REVISION_ANNOTATION);
     written.and_then(|it| it.parse().ok()).unwrap_or(1)
@@ -221,11 +220,12 @@ mod tests {
 
     use super::*;
 
-    /// A server with definitions of this revision, if with any. Nobody may write them unless they are to be written.
+    /// Returns a client for a mock API server whose CRDs have `revision`, or are missing for `None`. Writes are
+    /// forbidden unless `may_write` is set.
     fn server(revision: Arc<Mutex<Option<u32>>>, may_write: bool) -> Client {
         let server = tower::service_fn(move |request: Request<Body>| {
             let is_write = *request.method() != Method::GET;
-            let mut revision = revision.lock().expect("nobody has panicked");
+            let mut revision = revision.lock().expect("the lock is not poisoned");
             if is_write && may_write {
                 *revision = Some(api::CRD_REVISION);
             }
@@ -263,7 +263,7 @@ mod tests {
             (None, Some(true), 0),
             (Some(api::CRD_REVISION + 1), None, 1),
         ] {
-            *live.lock().expect("nobody has panicked") = revision;
+            *live.lock().expect("the lock is not poisoned") = revision;
             watched.look(&kube, &metrics).await;
             let lacking = metrics.lacking();
             assert_eq!(lacking.map(|it| it.is_missing), missing, "{revision:?}");
@@ -272,10 +272,10 @@ mod tests {
                 format!("etcd_operator_crd_up_to_date{{crd=\"etcdusers.etcd.etcd.io\"}} {metric}");
             assert!(series.contains(&line), "{series}");
         }
-        *live.lock().expect("nobody has panicked") = None;
+        *live.lock().expect("the lock is not poisoned") = None;
         let kube = server(Arc::clone(&live), true);
         watched.look(&kube, &metrics).await;
         assert_eq!(metrics.lacking(), None);
-        assert_eq!(*live.lock().expect("nobody has panicked"), Some(api::CRD_REVISION));
+        assert_eq!(*live.lock().expect("the lock is not poisoned"), Some(api::CRD_REVISION));
     }
 }

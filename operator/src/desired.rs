@@ -1,7 +1,4 @@
-//! What is wanted of a cluster.
-//!
-//! Owns: the spec as everybody after [`validate`](crate::validate) reads it.
-//! Always holds: it was checked, and can be planned.
+//! The desired state of a cluster: its spec after [`validate`](crate::validate), ready for planning.
 
 use k8s_openapi::{
     api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity,
@@ -19,67 +16,66 @@ use crate::{
     version::{EtcdVersion, PathRefused},
 };
 
-/// What is wanted, checked.
+/// The validated desired state of a cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Desired {
-    /// Who the cluster is.
+    /// The cluster's name, namespace and UID, from which the names of its objects are derived.
     pub identity: Identity,
-    /// Members; 0 means stopped.
+    /// The number of members. 0 means that the cluster is stopped.
     pub size: u32,
-    /// Version that every member is to run.
+    /// The etcd version that every member should run.
     pub version: EtcdVersion,
-    /// Why that is not the one in the spec.
+    /// The reason why the spec's version was rejected, if `version` differs from it.
     pub version_refused: Option<PathRefused>,
-    /// What else of the spec is not followed, and why.
+    /// Describes any other parts of the spec that were rejected, and why.
     pub refused: Option<String>,
-    /// The earlier minor release that members go back to, once etcd has prepared their databases for it.
+    /// The earlier minor release to downgrade to, once etcd has prepared the members' databases for it.
     pub downgrade: Option<Downgrade>,
-    /// Image with its tag.
+    /// The etcd image, including its tag.
     pub image: String,
     /// Size of each volume.
     pub storage_size: Quantity,
-    /// StorageClass, if named.
+    /// The StorageClass of the volumes, or `None` for the default class.
     pub storage_class: Option<String>,
-    /// What becomes of volumes on deletion.
+    /// Whether volumes are kept or deleted when the cluster is deleted.
     pub retention: RetentionPolicy,
     /// Compute resources of each member.
     pub resources: ResourceRequirements,
-    /// Settings of etcd.
+    /// The etcd configuration options.
     pub options: EtcdOptions,
-    /// What they have where the spec says nothing.
+    /// The defaults for etcd options that the spec omits.
     pub defaults: Defaults,
     /// Whether members are defragmented.
     pub defragmentation: Defragmentation,
-    /// When healthy members may be disturbed, if not always.
+    /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
     pub maintenance: Option<Maintenance>,
-    /// From when on that waits for no window, as the user has written it.
+    /// The unparsed time from which the user has approved maintenance outside a window.
     pub approved_at: Option<String>,
-    /// Whether members are to be left as they are.
+    /// Whether the cluster is paused, so that the operator leaves its members unchanged.
     pub paused: bool,
-    /// Members that are to be stopped while their pods and volumes stay, as the user calls them.
+    /// Members to stop while keeping their pods and volumes, as named by the user.
     pub fenced: Vec<String>,
-    /// TLS for clients, if they are to have it.
+    /// Client TLS settings, or `None` if TLS is disabled.
     pub tls: Option<Tls>,
-    /// Where members listen for each other.
+    /// The listeners that members open for peer traffic.
     pub peers: Listeners,
-    /// Name of the ConfigMap with whom members trust, where they have certificates.
+    /// Name of the ConfigMap with the CAs that members trust, if they use TLS.
     pub accepted: Option<String>,
-    /// Whether somebody else runs members of the cluster, or is about to.
+    /// Whether the cluster has, or is about to have, external members.
     pub has_others: bool,
-    /// Who may open connections to members, if anybody is kept from it.
+    /// NetworkPolicy settings, or `None` if connections to members are unrestricted.
     pub network_policy: Option<NetworkPolicyOptions>,
-    /// About the Service for clients.
+    /// Settings of the client Service.
     pub client_service: ClientService,
-    /// Labels and annotations of the volume claims.
+    /// Labels and annotations of the PVCs.
     pub claims: PodMetadata,
-    /// About the pods.
+    /// The user's customizations of the member pods.
     pub pod_template: PodTemplate,
-    /// Hash of all that a member gets from here when it starts: a pod that carries another one is
-    /// outdated.
+    /// Hash of all settings that a member reads at startup. A pod with a different hash is outdated.
     pub template_hash: String,
-    /// The user's word to start anew from one survivor, if given.
+    /// Value of the `recover-quorum` annotation, which approves rebuilding the cluster from one surviving member.
     pub recovery_token: Option<String>,
-    /// What is noted down of the spec that is followed, for the day on which another one cannot be.
+    /// The serialized last valid spec, recorded as a fallback in case a later spec is invalid.
     pub followed: Option<String>,
     /// Generation of the spec.
     pub generation: Option<i64>,
@@ -88,14 +84,14 @@ pub struct Desired {
 }
 
 impl Desired {
-    /// Whether clients may come without TLS.
+    /// Whether clients may connect without TLS.
     #[must_use]
     pub fn serves_plain(&self) -> bool {
         let tls = self.tls.as_ref();
         tls.is_none_or(|tls| tls.mode != TlsMode::Required)
     }
 
-    /// Whether every client has to show a certificate, by which etcd knows who it is.
+    /// Whether every client must present a certificate, which identifies it to etcd.
     #[must_use]
     pub fn asks_for_certificates(&self) -> bool {
         let tls = self.tls.as_ref();
@@ -103,83 +99,85 @@ impl Desired {
     }
 }
 
-/// An earlier minor release to go back to.
+/// The target of a downgrade to an earlier minor release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Downgrade {
-    /// The version.
+    /// The etcd version to downgrade to.
     pub to: EtcdVersion,
-    /// Its image.
+    /// The etcd image of that version.
     pub image: String,
 }
 
-/// Where the backup is that a cluster begins with.
+/// Identifies the backup to restore, and how to restore it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RestoreSource {
-    /// The store.
+    /// The store that holds the backup.
     pub store: Store,
-    /// Whose backup: `NAMESPACE/NAME`, with the UID behind it if one is meant.
+    /// The backed-up cluster as `NAMESPACE/NAME`, optionally followed by its UID.
     pub cluster: String,
-    /// Its name, or `latest`; the path of a file where there is one.
+    /// The backup's name, `latest`, or the path of a file.
     pub backup: String,
-    /// Whether it is a file that etcd's own tools have made, of nobody whom we know.
+    /// Whether the source is a snapshot file from etcd's own tools, with no known cluster.
     pub is_file: bool,
-    /// Whether it is the data dir of a member, whose log is to be read too.
+    /// Whether the source is a member's data directory, whose WAL is also replayed.
     pub is_data_dir: bool,
-    /// Whether that is a name whatever it says.
+    /// Whether `backup` is a literal name, even if it reads `latest`.
     pub by_name: bool,
-    /// The moment to go back to, if it is not that of the backup.
+    /// The point-in-time recovery target, or `None` to restore the backup as it is.
     pub to: Option<Moment>,
-    /// Its size in bytes, where that is known.
+    /// The size of the backup in bytes, if known.
     pub size: Option<i64>,
-    /// The latest etcd version that may have written it, where that is known.
+    /// The newest etcd version that may have written the backup, if known.
     pub etcd_version: Option<EtcdVersion>,
-    /// ID of the cluster that makes room for it, if there is one.
+    /// For an in-place restore, the ID of the etcd cluster that is replaced.
     pub replaces: Option<String>,
-    /// Whether there is no backup of what that one has.
+    /// Whether the data that the restore replaces has not been backed up.
     pub unsaved: bool,
-    /// Folder on the first member's volume with the data of the cluster before that one, if it was backed up.
+    /// The directory on the first member's volume with data left over from an earlier in-place restore, if that data
+    /// was backed up.
     pub backed_up: Option<String>,
-    /// Whether revisions stay as they are, to be compared: clients that have seen later ones would not notice.
+    /// Whether to keep revisions unchanged, so that the data can be compared. Clients that saw later revisions would
+    /// not notice the restore.
     pub exact: bool,
-    /// Whether the log before the backup is to be proven with it.
+    /// Whether to also verify the archived log that leads up to the backup.
     pub through_log: bool,
-    /// Whether it is known to be encrypted, or a part of the way to it may be.
+    /// Whether the backup is known to be encrypted, or any file needed to reach the target may be.
     pub is_encrypted: bool,
-    /// The Secret with keys for what is.
+    /// The Secret with the decryption keys.
     pub keys: Option<SecretReference>,
 }
 
-/// How clients are served over TLS.
+/// The desired TLS settings for client connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
-    /// Never [`TlsMode::Disabled`].
+    /// Whether TLS is required or preferred. Never [`TlsMode::Disabled`].
     pub mode: TlsMode,
-    /// Whether they have to show a certificate.
+    /// Whether clients must present a certificate.
     pub client_certificates: bool,
-    /// Names under which they look for members besides those that Kubernetes gives.
+    /// Names that clients connect to, in addition to the Kubernetes DNS names.
     pub dns_names: Vec<String>,
-    /// The Secret with the certificate that the user brings, if he does.
+    /// Name of the Secret with a user-provided server certificate.
     pub secret: Option<String>,
-    /// Who signs it for cert-manager, if that is wanted.
+    /// The cert-manager issuer that signs the server certificate.
     pub issuer: Option<IssuerReference>,
-    /// Why clients have to show certificates though the spec does not ask for it.
+    /// The reason why client certificates stay required although the spec does not ask for them.
     pub kept: Option<String>,
 }
 
-/// Where a member listens for the others.
+/// The listeners that a member opens for peer traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Listeners {
-    /// Without TLS.
+    /// Plaintext only.
     #[default]
     Plain,
-    /// Either way, while they change from one to the other.
+    /// Plaintext and TLS, during a migration between them.
     Both,
-    /// Over TLS.
+    /// TLS only.
     Secure,
 }
 
 impl Listeners {
-    /// Where members listen that are reached like this now, and are to be reached over TLS or without it.
+    /// Returns the listeners needed to move from the current `peers` mode to TLS (`over_tls`) or to plaintext.
     #[must_use]
     pub fn between(peers: PeerConnections, over_tls: bool) -> Self {
         match (over_tls, peers) {

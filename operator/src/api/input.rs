@@ -1,10 +1,10 @@
-//! What people type, read as what they mean.
+//! Lenient parsing of a spec, guided by its schema.
 //!
-//! Owns: reading a spec along the schema of its types: what is clearly meant is understood, what cannot be is noted
-//! with its place and what to write instead.
-//! Always holds: reading never fails, so no object hides another one. A value that was refused is left out.
-//! Deliberately does not know: what the fields are for. The schema that Kubernetes gets refuses none of it
-//! ([`super::open`]): tools that apply by force answer a refusal with a deletion.
+//! Unambiguous variants, such as `8GiB` or a field name in the wrong case, are normalized. An invalid value is omitted
+//! and recorded with its field path and a suggested fix. The installed CRD accepts all such values
+//! ([`super::permissive_crd`]), because tools that force-apply delete an object whose update is rejected.
+//!
+//! Invariants: parsing never fails, so one invalid object cannot break the listing of the others.
 
 use k8s_openapi::{
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
@@ -16,25 +16,25 @@ use serde_json::{Map, Value, json};
 use super::SpecError;
 use crate::quantity;
 
-/// Fields whose text is the user's own: a blank at its end may be meant.
+/// Fields that are not trimmed, because surrounding whitespace may be intentional.
 const VERBATIM: [&str; 3] = ["key", "prefix", "subPath"];
 
-/// The fields that a bare value stands for where an object is wanted: `clusterRef: demo`, `storage: 8Gi`.
+/// Fields that a scalar sets when it is written in place of an object: `clusterRef: demo`, `storage: 8Gi`.
 const BARE: [&str; 2] = ["name", "size"];
 
-/// The format of an amount.
+/// The schema `format` of a Kubernetes quantity.
 pub(super) const QUANTITY: &str = "quantity";
 
-/// The format of a restore target. It is an integer or a string like an amount, but has another syntax.
+/// The schema `format` of a restore target. Like a quantity it is an integer or a string, but its syntax differs.
 pub(super) const RESTORE_TARGET: &str = "restore-target";
 
-/// A spec that was read.
+/// The normalized fields of a spec, and the errors found while parsing it.
 pub(super) struct Input {
     fields: Map<String, Value>,
     refused: Vec<SpecError>,
 }
 
-/// The schema of the spec in a definition, without its prose.
+/// Returns the schema of `spec` in a CRD, without descriptions.
 pub(super) fn schema_of_spec(definition: &CustomResourceDefinition) -> Value {
     let schema = definition.spec.versions.first().and_then(|version| {
         let schema = version.schema.as_ref()?.open_api_v3_schema.as_ref()?;
@@ -67,26 +67,26 @@ impl Input {
         Self { fields, refused }
     }
 
-    /// A field, unless it is left out or was refused.
+    /// Removes and deserializes a field. Returns `None` if it is absent or invalid.
     pub(super) fn take<T: DeserializeOwned>(&mut self, field: &str) -> Option<T> {
         match serde_json::from_value(self.fields.remove(field)?) {
             Ok(value) => Some(value),
             Err(error) => {
                 let path = format!("spec.{field}");
                 self.refused
-                    .push(SpecError { message: format!("{path} cannot be read: {error}"), path });
+                    .push(SpecError { message: format!("{path} is invalid: {error}"), path });
                 None
             }
         }
     }
 
-    /// What is wrong, each with its place.
+    /// Returns the errors found so far, each with its field path.
     pub(super) fn refused(self) -> Vec<SpecError> {
         self.refused
     }
 }
 
-/// A walk along value and schema.
+/// Walks a value and its schema together, normalizing the value and collecting errors.
 struct Reader<'a>(&'a mut Vec<SpecError>);
 
 impl Reader<'_> {
@@ -134,7 +134,7 @@ impl Reader<'_> {
                     let names = names.join(", ");
                     return self.refuse(
                         path,
-                        format!("{path} is {bare}: write fields below it ({names})"),
+                        format!("{path} is {bare}: expected an object (fields: {names})"),
                     );
                 }
             },
@@ -146,7 +146,7 @@ impl Reader<'_> {
                 continue;
             };
             let path = format!("{path}.{name}");
-            // Labels and annotations are text, whatever they look like.
+            // String values in maps, such as labels and annotations, are kept verbatim.
             let value = match (has(&name), value) {
                 (false, Value::String(text)) if schema["type"] == "string" => {
                     Some(Value::String(text))
@@ -164,7 +164,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The field that is meant by a name, with its schema.
+    /// Returns the canonical name and the schema of a field, ignoring case. Records an error for an unknown field.
     fn field<'s>(
         &mut self,
         name: String,
@@ -183,7 +183,7 @@ impl Reader<'_> {
             let names = names.join(", ");
             self.refuse(
                 &format!("{path}.{name}"),
-                format!("{path}.{name} is no field: there are {names}"),
+                format!("{path}.{name} is not a valid field: expected one of {names}"),
             );
             return None;
         };
@@ -192,7 +192,7 @@ impl Reader<'_> {
         }
         self.refuse(
             &format!("{path}.{meant}"),
-            format!("{path}.{name} is no field: write {meant}"),
+            format!("{path}.{name} is not a valid field: did you mean {meant}?"),
         );
         None
     }
@@ -205,7 +205,7 @@ impl Reader<'_> {
         if schema["maxItems"].as_u64().is_some_and(|most| items.len() as u64 > most) {
             let most = &schema["maxItems"];
             return self
-                .refuse(path, format!("{path} has {} items: {most} are the most", items.len()));
+                .refuse(path, format!("{path} has {} items: the maximum is {most}", items.len()));
         }
         let items = items.into_iter().enumerate();
         let items = items
@@ -237,7 +237,7 @@ impl Reader<'_> {
         let text = value.as_str().map_or_else(|| value.to_string(), quantity::meant);
         match quantity::thousandths(&Quantity(text.clone())) {
             Some(_) => Some(Value::String(text)),
-            None => self.refuse(path, format!("{path} is {value}: write an amount such as 8Gi")),
+            None => self.refuse(path, format!("{path} is {value}: write a quantity such as 8Gi")),
         }
     }
 
@@ -254,14 +254,14 @@ impl Reader<'_> {
     fn text(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
         let words = schema["enum"].as_array();
         let text = match value {
-            // YAML reads `off` and `no` like this.
+            // YAML parses `off` and `no` as `false`.
             Value::Bool(false) if words.is_some() => "Disabled".to_owned(),
             Value::String(text) if VERBATIM.iter().any(|it| path.ends_with(&format!(".{it}"))) => {
                 text
             }
             Value::String(text) => text.trim().to_owned(),
             Value::Bool(_) | Value::Number(_) => value.to_string(),
-            other => return self.refuse(path, format!("{path} is {other}: write text")),
+            other => return self.refuse(path, format!("{path} is {other}: expected a string")),
         };
         if let Some(words) = words {
             let mut known = words.iter().filter_map(Value::as_str);
@@ -278,15 +278,15 @@ impl Reader<'_> {
         }
         match schema["maxLength"].as_u64().filter(|most| length > *most) {
             Some(most) => {
-                self.refuse(path, format!("{path} has {length} characters: {most} are the most"))
+                self.refuse(path, format!("{path} has {length} characters: the maximum is {most}"))
             }
             None => Some(Value::String(text)),
         }
     }
 }
 
-/// The definition of an earlier release fills in what is missing, also beside a field that is typed in other capitals:
-/// what somebody has typed counts.
+/// Drops a field that has its default value if the user also wrote it in another case (`Size` next to `size`). CRDs of
+/// earlier releases fill in such defaults, and the user's value must win.
 fn without_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else {
         return written;
@@ -305,19 +305,19 @@ fn without_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<Stri
     written
 }
 
-/// The spec as a whole stands for no field of it.
+/// Whether `bare` may be shorthand for the object at `path`. Arrays and `spec` itself do not qualify.
 fn may_be_short(bare: &Value, path: &str) -> bool {
     !bare.is_array() && path.contains('.')
 }
 
-/// A number without a fraction, however it is written.
+/// Returns the value as an integer if it has no fractional part, as in `3` or `3.0`.
 fn whole(value: &Value) -> Option<i64> {
     let exact = value.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < 9e15);
-    #[expect(clippy::cast_possible_truncation, reason = "it is whole, and exact")]
+    #[expect(clippy::cast_possible_truncation, reason = "the value is an exact integer")]
     value.as_i64().or(exact.map(|it| it as i64))
 }
 
-/// A number with the unit that its field is in: `2Gi` of bytes, `100ms`.
+/// Parses a number with an optional unit (`2Gi`, `100ms`) into the field's unit: bytes or milliseconds.
 fn number_in(text: &str, path: &str) -> Option<i64> {
     if path.ends_with("Ms") {
         let (number, scale) = match text.strip_suffix("ms") {
@@ -330,7 +330,7 @@ fn number_in(text: &str, path: &str) -> Option<i64> {
     i64::try_from(amount / 1000).ok().filter(|_| amount % 1000 == 0)
 }
 
-/// Whether one name is the other one but for capitals, or with at most two letters wrong.
+/// Whether `written` equals `known`, ignoring case and up to two typos.
 pub(super) fn is_nearly(written: &str, known: &str) -> bool {
     let (written, known) = (written.to_ascii_lowercase(), known.to_ascii_lowercase());
     let mut row: Vec<usize> = (0..=known.len()).collect();
@@ -403,7 +403,7 @@ mod tests {
                 json!({"podTemplate": {"tolerations": [{"key": "a"}], "nodeSelector": {"b": "c"}}}),
             ),
             (json!({"backup": null, "tls": null}), json!({})),
-            // As an earlier release has filled it in.
+            // Defaults filled in by the CRD of an earlier release.
             (
                 json!({"storage": {"Size": "100Gi", "size": "1Gi", "retentionPolicy": "Retain"}}),
                 json!({"storage": {"size": "100Gi"}}),
@@ -440,8 +440,11 @@ mod tests {
             (json!({"size": -1}), "spec.size"),
             (json!({"size": "many"}), "spec.size"),
             (json!({"storage": {"retentionPolicy": "Keep"}}), "write Retain or Delete"),
-            (json!({"storage": {"size": "big"}}), "an amount such as 8Gi"),
-            (json!({"storage": {"sizes": "8Gi"}}), "spec.storage.sizes is no field: write size"),
+            (json!({"storage": {"size": "big"}}), "a quantity such as 8Gi"),
+            (
+                json!({"storage": {"sizes": "8Gi"}}),
+                "spec.storage.sizes is not a valid field: did you mean size?",
+            ),
             (json!({"options": {"snapshotCount": 5}}), "from 100 to 1000000"),
             (json!({"options": {"compactHashCheck": "maybe"}}), "write true or false"),
             (json!({"options": {"autoCompactionRetention": "a day"}}), "such as 30m or 12h"),
@@ -449,11 +452,14 @@ mod tests {
                 json!({"options": {"autoCompactionMode": "revision", "autoCompactionRetention": "1h"}}),
                 "a number of revisions",
             ),
-            (json!({"tls": {"enabled": false}}), "spec.tls.enabled is no field: there are"),
-            (json!({"colour": "blue"}), "spec.colour is no field"),
-            (json!({"options": []}), "write fields below it"),
+            (
+                json!({"tls": {"enabled": false}}),
+                "spec.tls.enabled is not a valid field: expected one of",
+            ),
+            (json!({"colour": "blue"}), "spec.colour is not a valid field"),
+            (json!({"options": []}), "expected an object"),
             (json!({"image": ""}), "spec.image is empty"),
-            (json!({"image": ["a"]}), "write text"),
+            (json!({"image": ["a"]}), "expected a string"),
             (json!({"backup": true}), "spec.backup.store is missing"),
             (json!({"backup": {"store": {}}}), "exactly one of s3, gcs, azure and volume"),
             (
@@ -487,7 +493,7 @@ mod tests {
             "permissions": {"prefix": "/shop/ ", "access": "read"},
         }))
         .expect("a user");
-        assert_eq!(user.permissions[0].prefix.as_deref(), Some("/shop/ "), "a key is a key");
+        assert_eq!(user.permissions[0].prefix.as_deref(), Some("/shop/ "), "keys are not trimmed");
         assert_eq!(user.refused, []);
         for spec in [json!({}), json!({"clusterRef": 5, "permissions": [{}]}), json!([])] {
             let user: EtcdUserSpec = serde_json::from_value(spec.clone()).expect("a user");

@@ -1,20 +1,21 @@
-//! What users write in the words of Kubernetes.
+//! Strict validation of Kubernetes types that are embedded in a spec.
 //!
-//! Owns: finding what its types do not have.
-//! Always holds: an API server would refuse that, or leave it out in silence.
+//! Finds unknown fields, which the API server would reject or silently prune.
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-/// Why it is not of this type.
+/// Returns an error message if `written` does not deserialize as `T`, or has a field that `T` lacks.
 pub(super) fn refusal<T: Serialize + DeserializeOwned>(written: &Value) -> Option<String> {
     match serde_json::from_value::<T>(written.clone()) {
-        Ok(read) => lost(written, &json!(read), "").map(|field| format!("{field} is no field")),
+        Ok(read) => {
+            lost(written, &json!(read), "").map(|field| format!("{field} is not a valid field"))
+        }
         Err(error) => Some(error.to_string()),
     }
 }
 
-/// The first field that was not read.
+/// Returns the path of the first non-empty field of `written` that is missing from `read`.
 fn lost(written: &Value, read: &Value, place: &str) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,
@@ -54,7 +55,7 @@ mod tests {
             json!({"containers": [{"name": "a", "args": [], "env": [{"name": "A", "value": ""}]}]});
         assert_eq!(why(good), "");
         let typo = json!({"containers": [{"name": "a", "imagePullPolcy": "Always"}]});
-        assert_eq!(why(typo), "containers[0].imagePullPolcy is no field");
+        assert_eq!(why(typo), "containers[0].imagePullPolcy is not a valid field");
         assert!(why(json!({"containers": "a"})).contains("invalid type"));
     }
 }

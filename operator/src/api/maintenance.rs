@@ -1,8 +1,6 @@
-//! When healthy members may be disturbed.
+//! Maintenance windows, during which the operator may disrupt healthy members.
 //!
-//! Owns: the windows, and whether one is open.
-//! Always holds: a window is the same hours of the clock on the wall, in summer and in winter.
-//! Deliberately does not know: what is done in one.
+//! Invariants: a window follows local wall-clock time across daylight saving changes.
 
 use std::iter::successors;
 
@@ -12,24 +10,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::schedule::Schedule;
 
-/// When healthy members may be restarted or defragmented.
+/// Restricts when the operator may restart or defragment healthy members.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Maintenance {
-    /// Windows in which it may begin. By default there is none, and each time is approved by an annotation.
+    /// Windows in which maintenance may start. By default there are none, and each operation needs an approval
+    /// annotation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub windows: Vec<MaintenanceWindow>,
 }
 
-/// A time that comes again.
+/// A recurring maintenance window.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct MaintenanceWindow {
-    /// When it opens: minute, hour, day of the month, month and day of the week, as in `0 2 * * 6`.
+    /// Cron schedule on which the window opens (minute, hour, day of month, month, day of week), for example `0 2 * *
+    /// 6`.
     #[schemars(length(min = 1, max = 100))]
     pub schedule: String,
-    /// For how long it is open, as in `4h` or `90m`.
+    /// Length of the window, for example `4h` or `90m`.
     #[schemars(length(min = 2, max = 32))]
     pub duration: String,
     /// Time zone of the schedule, as in `Europe/Berlin`. Defaults to UTC.
@@ -38,42 +38,44 @@ pub struct MaintenanceWindow {
     pub time_zone: Option<String>,
 }
 
-/// What a window cannot be.
+/// An invalid field of a maintenance window.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WindowRefused {
-    /// Not a schedule.
-    #[error("schedule is {0:?}: write five fields, such as 0 2 * * 6")]
+    /// `schedule` is not a cron expression.
+    #[error("schedule is {0:?}: use a five-field cron expression, such as 0 2 * * 6")]
     Schedule(String),
-    /// Not a duration.
-    #[error("duration is {0:?}: write one such as 4h or 90m")]
+    /// `duration` is not a positive duration.
+    #[error("duration is {0:?}: use a duration such as 4h or 90m")]
     Duration(String),
-    /// Nobody knows it.
-    #[error("timeZone is {0:?}: write one such as Europe/Berlin or UTC")]
+    /// `timeZone` is not in the IANA time zone database.
+    #[error("timeZone is {0:?}: use a time zone name such as Europe/Berlin or UTC")]
     TimeZone(String),
 }
 
-/// No change of the clocks is by more.
+/// The largest daylight saving shift of any time zone.
 const CLOCKS_CHANGE: SignedDuration = SignedDuration::from_hours(2);
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
-/// Times that a schedule can have within twice that, one each minute.
+/// The maximum number of cron occurrences to examine. Covers one per minute within `MAX_DST_SHIFT` on either side of
+/// now.
 const TRIED: usize = 300;
 
-/// Whether a window is open.
+/// Whether a maintenance window is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WindowState {
     Open,
-    /// And opens then, if ever.
+    /// Closed. Holds the next opening time, if there is one.
     Closed(Option<Timestamp>),
 }
 
 impl MaintenanceWindow {
-    /// How it stands at this time.
+    /// Returns the state of the window at `now`.
     ///
     /// # Errors
-    /// When it cannot be understood.
+    ///
+    /// Fails if the schedule, duration or time zone is invalid.
     pub(crate) fn at(&self, now: Timestamp) -> Result<WindowState, WindowRefused> {
         let (schedule, length, zone) = self.read()?;
-        // The schedule knows no zones, so it is asked for the time on the wall, as if that were UTC.
+        // `Schedule` has no time zone support, so evaluate it on local wall-clock time as if that were UTC.
         let wall = |time: Timestamp| {
             let wall = zone.to_datetime(time).to_zoned(TimeZone::UTC);
             wall.map_or(time, |it| it.timestamp())
@@ -82,7 +84,7 @@ impl MaintenanceWindow {
             let wall = TimeZone::UTC.to_datetime(time);
             wall.to_zoned(zone.clone()).map(|it| it.timestamp()).ok()
         };
-        // Where clocks go back, an hour of the wall comes twice, and the window that opened in it stays open.
+        // When clocks go back, a local hour repeats. A window that opened during that hour stays open.
         let (from, until) = (wall(now) - CLOCKS_CHANGE, wall(now) + CLOCKS_CHANGE);
         let earlier = successors(schedule.until(until), |it| schedule.until(*it - SECOND));
         let opened = earlier.take(TRIED).find(|it| instant(*it).is_some_and(|it| it <= now));
@@ -122,7 +124,7 @@ impl Maintenance {
         ))
     }
 
-    /// How it stands with all windows together. One that cannot be understood is refused before.
+    /// Returns the combined state of all windows at `now`. Skips invalid windows, which validation rejects earlier.
     pub(crate) fn at(&self, now: Timestamp) -> WindowState {
         let states = self.windows.iter().filter_map(|window| window.at(now).ok());
         states.fold(WindowState::Closed(None), |all, next| match (all, next) {
@@ -171,7 +173,7 @@ mod tests {
         let night = |now| state("0 22 * * 6", "8h", Some("Europe/Berlin"), now);
         assert_eq!(night("2026-03-29T03:59:00Z"), WindowState::Open);
         assert_eq!(night("2026-03-29T04:00:00Z"), closed("2026-04-04T20:00:00Z"));
-        // And on this one it comes twice.
+        // On this day, 02:00 occurs twice.
         let early = |now| state("30 2 * * *", "4h", Some("Europe/Berlin"), now);
         assert_eq!(early("2026-10-25T00:45:00Z"), WindowState::Open);
         assert_eq!(early("2026-10-25T01:10:00Z"), WindowState::Open);

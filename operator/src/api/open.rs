@@ -1,18 +1,16 @@
-//! The definitions as Kubernetes gets them: what people type is never refused there.
+//! Relaxes the derived schemas into the CRDs that are installed, leaving validation to the operator ([`super::input`]).
 //!
-//! Owns: which rules of the types' schemas stay with the operator.
-//! Always holds: below `spec` of an EtcdCluster nothing is refused, names that nobody knows included, but what Kubernetes
-//! itself refuses (a `size` that is no number, which the scale subresource needs) and a bare value in place of a group of
-//! fields. Flux with `force` and `kubectl apply --force` take a refusal for a field that cannot be changed, and delete the
-//! object with all that it owns. Of the other kinds, what the release before cannot read is refused; see [`stays`].
-//! Deliberately does not know: how a value is read; see [`super::input`].
+//! Flux with `force` and `kubectl apply --force` treat a rejected update as an immutable field, and delete the object
+//! with everything that it owns. So the API server accepts any EtcdCluster `spec`, even with unknown fields, except for
+//! a non-integer `size` (the scale subresource needs a number) and a scalar in place of a group of fields. For the
+//! other kinds it rejects what the previous release cannot parse; see [`retained_keywords`].
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
 
 use super::input::{QUANTITY, RESTORE_TARGET};
 
-/// Keywords by which a value is refused.
+/// Schema keywords that make the API server reject values.
 const REFUSING: [&str; 13] = [
     "anyOf",
     "enum",
@@ -29,26 +27,25 @@ const REFUSING: [&str; 13] = [
     "x-kubernetes-validations",
 ];
 
-/// An object with one of these fields may be written as a bare value: `tls: true`, `clusterRef: demo`.
+/// An object that has one of these fields may be written as a scalar: `tls: true`, `clusterRef: demo`.
 const SHORT: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
 
-/// Fields whose defaults Kubernetes fills in: `kubectl get` and `kubectl scale` want them.
+/// Fields that keep their CRD defaults, because `kubectl get` and `kubectl scale` read them.
 const SHOWN: [&str; 2] = ["size", "version"];
 
-/// Anything may stand there (Kubernetes documentation, "Specifying a structural schema").
+/// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const ANYTHING: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Keywords that stay in one kind. A release that has the derived types reads all objects of a kind at once: after a way
-/// back to it, a single one with `clusterRef: demo` would keep it from all others.
+/// Returns the validation keywords that the CRD of `kind` keeps. Earlier releases deserialize a whole list strictly, so
+/// after a rollback one object with `clusterRef: demo` would break the listing of all others.
 fn stays(kind: &str) -> &'static [&'static str] {
     match kind {
-        // Whoever deletes one deletes no data, and the store knows it by its name when it is there again.
+        // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
         "EtcdBackup" => &["type", "required", "enum"],
-        // A deletion takes access away. The cluster, and that permissions are a list, are settled when the user is made,
-        // and there is nothing to delete yet. The word for `access` is changed while somebody works with it: it stays
-        // open.
+        // Deleting an EtcdUser revokes access. The cluster reference and the type of `permissions` are fixed at
+        // creation, when there is nothing to delete yet. `access` is edited on live users, so its enum is not enforced.
         "EtcdUser" => &["type", "required"],
-        // It has the data.
+        // Deleting an EtcdCluster can lose data, so no keyword is kept.
         _ => &[],
     }
 }
@@ -64,10 +61,10 @@ pub(super) fn open(definition: CustomResourceDefinition) -> CustomResourceDefini
             && let Some(fields) = schema.as_object_mut()
         {
             fields.remove("required");
-            // `spec:` with nothing below it is how people write that all is to be as it is by itself.
+            // An empty `spec:` means that all defaults apply.
             fields["properties"]["spec"]["default"] = json!({});
         }
-        // A status that is refused is never written, and whoever waits for it hears nothing.
+        // A rejected status is never written, so clients that wait for it would get no feedback.
         without_rules(&mut schema["properties"]["status"]);
         let spec = &mut schema["properties"]["spec"];
         open_schema(spec, stays);
@@ -89,7 +86,7 @@ fn without_rules(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             for rule in ["maxLength", "minLength", "pattern", "x-kubernetes-validations"] {
-                // A field may have such a name.
+                // Keep a property that is named like the keyword.
                 if fields.get(rule).is_some_and(|it| it.get("type").is_none()) {
                     fields.remove(rule);
                 }
@@ -121,7 +118,7 @@ fn open_schema(schema: &mut Value, stays: &[&str]) {
         schema.remove("type");
         schema.remove("x-kubernetes-int-or-string");
     }
-    // kubectl answers the refusal of a name that nobody knows with a deletion, too.
+    // `kubectl apply --force` also deletes an object that is rejected for an unknown field.
     if !stays.contains(&"type") && schema.get("additionalProperties").is_none() {
         schema.insert(ANYTHING.to_owned(), json!(true));
     }
@@ -138,8 +135,8 @@ fn open_schema(schema: &mut Value, stays: &[&str]) {
     }
 }
 
-/// Kubernetes would put `size: 1Gi` beside the `Size: 100Gi` that somebody has typed. The operator has the same defaults
-/// when it reads.
+/// Removes `default` recursively, so that the API server does not add `size: 1Gi` next to a user's `Size: 100Gi`. The
+/// operator applies the same defaults when it parses the spec.
 fn forget_defaults(schema: &mut Value) {
     let Some(schema) = schema.as_object_mut() else {
         return;
@@ -149,7 +146,7 @@ fn forget_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(forget_defaults);
 }
 
-/// `kubectl explain` shows no type for such a field, so its description says it.
+/// Appends a field's type to its description, because `kubectl explain` shows no type for a relaxed field.
 fn tell_what_is_meant(schema: &mut Map<String, Value>) {
     let kind = schema.get("type").and_then(Value::as_str);
     let words = schema.get("enum").and_then(Value::as_array);
@@ -171,7 +168,7 @@ fn tell_what_is_meant(schema: &mut Map<String, Value>) {
     }
 }
 
-/// Kubernetes warns of formats that it does not know.
+/// Replaces or removes `format` values that Kubernetes does not know and would warn about.
 fn known_formats(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {

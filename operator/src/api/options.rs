@@ -1,8 +1,7 @@
-//! Settings of etcd that a user may choose.
+//! The etcd settings that users can configure in `spec.options`, and their bounds.
 //!
-//! Owns: which of etcd's many options are offered, and in which bounds.
-//! Always holds: what is offered cannot make two members disagree, open a member to strangers or
-//! lose an acknowledged write, however it is set; names are etcd's own in camel case.
+//! Invariants: no combination of values can make members diverge, expose a member to unauthorized clients or lose an
+//! acknowledged write. Field names are etcd's flag names in camel case.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +11,14 @@ use serde::{Deserialize, Serialize};
 
 use super::schema;
 
-/// Configuration options of etcd. An option that is left out has etcd's own default, except where it says
-/// another one. Clusters that were created before there were others keep etcd's own.
+/// etcd configuration options. An omitted option has etcd's default, unless its description gives another. Clusters
+/// that were created before the operator had its own defaults keep etcd's.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdOptions {
-    /// Space quota of the database in bytes. A database that exceeds it takes no writes until there is room
-    /// again. Left out, it follows the volumes, which need room for the log and for a second copy: 256 MiB
-    /// for volumes of 1 GiB, and half of what exceeds 512 MiB for larger ones. More than 8 GiB is not recommended.
+    /// Space quota of the database in bytes. etcd rejects writes while the database exceeds it. The default depends on
+    /// the volume size, leaving room for the WAL and a second copy of the database: 256 MiB for a 1 GiB volume, and
+    /// (size - 512 MiB) / 2 for larger ones. More than 8 GiB is not recommended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1_048_576, max = 107_374_182_400_i64))]
     pub quota_backend_bytes: Option<i64>,
@@ -28,20 +27,19 @@ pub struct EtcdOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_compaction_mode: Option<AutoCompactionMode>,
 
-    /// History that automatic compaction keeps: a duration such as 30m or 12h (a bare number means
-    /// hours), or a number of revisions. 0 keeps all of it. Left out, an hour is kept, or 10000
-    /// revisions.
+    /// Amount of history that automatic compaction keeps: a duration such as 30m or 12h (a bare number means hours), or
+    /// a number of revisions. 0 keeps all history. Defaults to one hour, or to 10000 revisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub auto_compaction_retention: Option<String>,
 
-    /// Number of committed transactions between two snapshots of a member. Left out, it is 10000.
+    /// Number of committed transactions between Raft snapshots. Defaults to 10000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 100, max = 1_000_000))]
     pub snapshot_count: Option<i64>,
 
-    /// Whether members compare their data after each compaction. One that differs from a majority is replaced.
-    /// Left out, they do.
+    /// Whether members compare hashes of their data after each compaction. The operator replaces a member that differs
+    /// from the majority. Defaults to true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compact_hash_check: Option<bool>,
 
@@ -69,8 +67,8 @@ pub struct EtcdOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_level: Option<LogLevel>,
 
-    /// Further flags of etcd by their names, as in `warning-apply-duration: 200ms`. The name is the same for every release, with or
-    /// without `experimental-`. What the operator sets itself is refused.
+    /// Additional etcd flags by name, for example `warning-apply-duration: 200ms`. The same name works for every etcd
+    /// release, with or without the `experimental-` prefix. Flags that the operator manages are rejected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::keys_and_values")]
     pub flags: BTreeMap<String, String>,
@@ -80,9 +78,9 @@ pub struct EtcdOptions {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum AutoCompactionMode {
-    /// By time.
+    /// Keeps history for a period of time.
     Periodic,
-    /// By number of revisions.
+    /// Keeps a number of revisions.
     Revision,
 }
 
@@ -92,7 +90,7 @@ pub enum AutoCompactionMode {
 pub enum LogLevel {
     /// Debug messages and above.
     Debug,
-    /// The default.
+    /// Informational messages and above. This is the default.
     Info,
     /// Warnings and errors.
     Warn,
@@ -101,30 +99,31 @@ pub enum LogLevel {
 }
 
 impl EtcdOptions {
-    /// Milliseconds between heartbeats, with etcd's default.
+    /// Returns the heartbeat interval in milliseconds, or etcd's default.
     #[must_use]
     pub fn heartbeat_ms(&self) -> i64 {
         self.heartbeat_interval_ms.unwrap_or(100)
     }
 
-    /// Milliseconds until an election, with etcd's default.
+    /// Returns the election timeout in milliseconds, or etcd's default.
     #[must_use]
     pub fn election_ms(&self) -> i64 {
         self.election_timeout_ms.unwrap_or(1000)
     }
 
-    /// Bytes that a database may have, with etcd's default.
+    /// Returns the database quota in bytes, or etcd's default.
     #[must_use]
     pub fn quota(&self) -> i64 {
         self.quota_backend_bytes.unwrap_or(2 << 30)
     }
 
-    /// What is set, by the name that etcd's configuration file has for it. Some names are others in each minor
-    /// release: see [`member_config`](crate::resources::member_config).
+    /// Returns the options that are set, keyed as in etcd's configuration file. For keys that differ between minor
+    /// releases, see [`member_config`](crate::resources::member_config).
     #[must_use]
     pub fn settings(&self) -> Vec<(&'static str, String)> {
         let number = |value: Option<i64>| value.map(|value| value.to_string());
-        // etcd 3.5 has no mode of its own when it reads a file: it does not start then, or keeps all history.
+        // etcd 3.5 has no default compaction mode when it reads a configuration file: without one, it fails to start or
+        // keeps all history.
         let retention = self.auto_compaction_retention.as_ref();
         let mode = retention.map(|_| AutoCompactionMode::Periodic);
         let mode = self.auto_compaction_mode.or(mode).map(|mode| match mode {
@@ -137,7 +136,7 @@ impl EtcdOptions {
             LogLevel::Warn => "warn",
             LogLevel::Error => "error",
         });
-        // In quotes, since the file is YAML and etcd wants text: a bare 1 would be a number.
+        // The retention is quoted because etcd expects a string, and YAML would parse a bare 1 as a number.
         let all = [
             ("quota-backend-bytes", number(self.quota_backend_bytes)),
             ("auto-compaction-mode", mode.map(str::to_owned)),

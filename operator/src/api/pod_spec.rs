@@ -1,7 +1,6 @@
-//! What users add to the pods of members, in the words of Kubernetes.
+//! Validates `spec.podTemplate.spec` and merges it into the member pod spec that the operator generates.
 //!
-//! Owns: which fields of a pod's spec may be said, and how they are put beside the operator's.
-//! Always holds: what makes a pod a member stays as it is: its image, its command, its probes and its volumes.
+//! Invariants: users cannot override the etcd container's image, command or probes, or the operator's volumes.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -11,16 +10,16 @@ use serde_json::{Map, Value, json};
 use super::{PodTemplate, kubernetes::refusal};
 use crate::mounts::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
-/// The container of the member.
+/// Name of the etcd container in a member pod.
 const CONTAINER: &str = "etcd";
-/// Volumes that it has anyway.
+/// Names of the volumes that the operator adds to a member pod.
 const VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
-/// Where they are mounted, and the member's own.
+/// Mount paths of the operator's volumes, including the data volume.
 const MOUNTS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, AUTHORITIES_MOUNT];
 /// The name by which the user's containers mount the data volume. Its real name contains the cluster's UID.
 const DATA_ALIAS: &str = "data";
 
-/// Fields that a pod template had before it had a whole spec.
+/// Pod spec fields that also exist directly under `spec.podTemplate`, where they predate `spec.podTemplate.spec`.
 const OF_THEIR_OWN: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
@@ -31,7 +30,7 @@ const OF_THEIR_OWN: [&str; 7] = [
     "topologySpreadConstraints",
 ];
 
-/// Fields that a StatefulSet or the operator sets.
+/// Pod spec fields that users cannot set, because the StatefulSet controller or the operator controls them.
 const OURS: [&str; 7] = [
     "activeDeadlineSeconds",
     "ephemeralContainers",
@@ -42,11 +41,11 @@ const OURS: [&str; 7] = [
     "subdomain",
 ];
 
-/// What may be added to etcd's own container.
+/// Fields that users may add to the etcd container.
 const ADDED: [&str; 5] = ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
 
 impl PodTemplate {
-    /// The same with fields of the spec that have one here as well.
+    /// Returns a copy with the [`TOP_LEVEL_FIELDS`] moved from `spec` to the template's own fields.
     #[must_use]
     pub(crate) fn unfolded(&self) -> Self {
         if !OF_THEIR_OWN.iter().any(|field| self.spec.contains_key(*field)) {
@@ -63,40 +62,46 @@ impl PodTemplate {
         serde_json::from_value(all).unwrap_or_else(|_| self.clone())
     }
 
-    /// What is wrong with the spec, each with its place.
+    /// Returns the validation errors of `spec.podTemplate.spec`, each naming its field.
     pub(super) fn broken(&self) -> Vec<String> {
         let place = "spec.podTemplate.spec";
         let mut broken = Vec::new();
         if let Some(field) = OURS.into_iter().find(|it| self.spec.contains_key(*it)) {
-            broken.push(format!("{place}.{field} cannot be set: the operator needs it as it is"));
+            broken.push(format!("{place}.{field} cannot be set: it is managed by the operator"));
         }
         for container in items(&self.spec, "containers").filter(|it| it["name"] == CONTAINER) {
             let mut fields = container.as_object().into_iter().flat_map(Map::keys);
             let other = fields.find(|it| *it != "name" && !ADDED.contains(&it.as_str()));
             broken.extend(other.map(|field| {
                 format!(
-                    "{place}.containers: {field} of the container {CONTAINER} cannot be set there, only {}; see spec.image, spec.resources and spec.options",
+                    "{place}.containers: {field} cannot be set on the {CONTAINER} container \
+                     (allowed: {}); use spec.image, spec.resources or spec.options",
                     ADDED.join(", ")
                 )
             }));
             let mut variables = container["env"].as_array().into_iter().flatten();
             if variables.any(|it| it["name"].as_str().is_some_and(|it| it.starts_with("ETCD_"))) {
                 broken.push(format!(
-                    "{place}.containers: etcd reads no ETCD_ variables beside its configuration file: see spec.options"
+                    "{place}.containers: etcd ignores ETCD_* variables because it uses a \
+                     configuration file: use spec.options"
                 ));
             }
             let mounts = container["volumeMounts"].as_array().into_iter().flatten();
             let mut paths = mounts.filter_map(|it| it["mountPath"].as_str());
             let taken = paths.find(|path| is_in_operator_mount(path));
             broken.extend(taken.map(|path| {
-                format!("{place}.containers: {path} is where the operator mounts something: choose another path")
+                format!(
+                    "{place}.containers: {path} overlaps a volume that the operator mounts: \
+                     choose another path"
+                )
             }));
         }
         let mut volumes = items(&self.spec, "volumes").filter_map(|it| it["name"].as_str());
         if let Some(name) = volumes.find(|name| VOLUMES.contains(name) || name.starts_with("data-"))
         {
             broken.push(format!(
-                "{place}.volumes: the operator has a volume {name}: choose another name"
+                "{place}.volumes: the name of volume {name} is reserved by the operator: choose \
+                 another name"
             ));
         }
         broken.extend(self.unreadable().map(|why| format!("{place}: {why}")));
@@ -115,7 +120,7 @@ impl PodTemplate {
         why.or_else(|| refusal::<PodSpec>(&spec))
     }
 
-    /// Whether a pod may be kept from clients by something else than etcd.
+    /// Whether pod readiness also depends on sidecars or readiness gates, and not only on etcd.
     pub(crate) fn has_more_to_get_ready(&self) -> bool {
         let others = items(&self.spec, "containers").any(|it| it["name"] != CONTAINER);
         let mut init_containers = items(&self.spec, "initContainers");
@@ -123,7 +128,7 @@ impl PodTemplate {
         others || has_native_sidecar || items(&self.spec, "readinessGates").next().is_some()
     }
 
-    /// Puts it beside what the operator says of a pod.
+    /// Merges the user's pod spec into `pod`, the pod spec that the operator generated.
     pub(crate) fn add_to(&self, pod: &mut Value, data_volume: &str) {
         let mut spec = json!(self.spec);
         leave_out_defaults(&mut spec);
@@ -131,7 +136,7 @@ impl PodTemplate {
             resolve_data_alias(&mut spec, data_volume);
         }
         if spec["hostNetwork"] == true && spec["dnsPolicy"].is_null() {
-            // The node's own names members do not.
+            // The node's DNS resolver cannot resolve member names.
             spec["dnsPolicy"] = json!("ClusterFirstWithHostNet");
         }
         for (field, value) in spec.as_object().into_iter().flatten() {
@@ -167,7 +172,7 @@ fn is_in_operator_mount(path: &str) -> bool {
     MOUNTS.iter().any(|mount| cleaned.starts_with(mount))
 }
 
-/// Points every mount of [`DATA_ALIAS`] at the data volume.
+/// Points every mount of [`DATA_VOLUME_ALIAS`] at the data volume.
 fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
     fn items_mut<'a>(
         object: &'a mut Value,
@@ -183,7 +188,7 @@ fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
     }
 }
 
-/// The API server leaves these out, and what is written would never look as it is wanted.
+/// Removes zero values that the API server omits. Otherwise the stored object would never match the desired one.
 fn leave_out_defaults(value: &mut Value) {
     const NO: [&str; 7] =
         ["hostIPC", "hostNetwork", "hostPID", "readOnly", "stdin", "stdinOnce", "tty"];
@@ -203,7 +208,8 @@ fn items<'a>(spec: &'a Map<String, Value>, field: &str) -> impl Iterator<Item = 
     spec.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
-/// A variable that is there already gets the user's value.
+/// Merges the user's `etcd` container into the generated one. The user's environment variables take precedence, except
+/// for `POD_NAME`.
 fn add_to_etcd(etcd: &mut Value, container: &Value) {
     for field in ADDED {
         match (field, &container[field]) {

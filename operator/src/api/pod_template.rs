@@ -1,8 +1,8 @@
-//! What a user may say about the pods of the members.
+//! The type of `spec.podTemplate`: metadata and scheduling of member pods. See [`super::pod_spec`] for the other pod
+//! fields.
 //!
-//! Owns: labels, annotations and scheduling; the rest of a pod is in [`super::pod_spec`].
-//! Always holds: nothing here can change what etcd is told or how it is started; keys by which
-//! the operator and Kubernetes recognise pods are refused.
+//! Invariants: the template cannot change etcd's configuration or command. Label and annotation keys that the operator
+//! or Kubernetes use to identify pods are rejected.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use super::schema;
 /// Prefix of the operator's own labels and annotations.
 const OURS: &str = "etcd.etcd.io/";
 
-/// Labels that are not the user's to set: the selector's, and those of the StatefulSet controller.
+/// Labels that users cannot set: those of the selector and of the StatefulSet controller.
 const RESERVED_LABELS: [&str; 6] = [
     "app.kubernetes.io/name",
     "app.kubernetes.io/instance",
@@ -53,7 +53,7 @@ pub struct PodTemplate {
 
     /// Topology spread constraints of the member pods. By default, members are spread over zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::spread")]
+    #[schemars(schema_with = "schema::topology_spread_constraints")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
 
     /// PriorityClass of the member pods.
@@ -61,8 +61,8 @@ pub struct PodTemplate {
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
 
-    /// Security context of the member pods. By default, etcd runs as user and group 65532. What is given here
-    /// takes the place of these IDs, so `{}` leaves them to the platform, as OpenShift asks for.
+    /// Security context of the member pods. By default, etcd runs as user and group 65532. A value here replaces those
+    /// IDs, so `{}` lets the platform assign them, as OpenShift requires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::security_context")]
     pub security_context: Option<PodSecurityContext>,
@@ -72,9 +72,9 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::pull_secrets")]
     pub image_pull_secrets: Vec<LocalObjectReference>,
 
-    /// Any other field of a pod's spec, as in a Pod: containers beside etcd's, volumes, serviceAccountName. A container
-    /// named `etcd` adds env, envFrom, lifecycle and volumeMounts to the one of the member. Containers mount the data
-    /// volume as `data`. etcd ignores ETCD_* variables, also from envFrom: use spec.options.
+    /// Any other PodSpec field, such as sidecar containers, volumes or serviceAccountName. A container named `etcd`
+    /// adds env, envFrom, lifecycle and volumeMounts to the etcd container. Containers can mount the data volume under
+    /// the name `data`. etcd ignores ETCD_* variables, including those from envFrom: use spec.options.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "schema::anything")]
     pub spec: Map<String, Value>,
@@ -84,25 +84,25 @@ pub struct PodTemplate {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct PodMetadata {
-    /// Labels.
+    /// Labels to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::keys_and_values")]
     pub labels: BTreeMap<String, String>,
 
-    /// Annotations.
+    /// Annotations to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::keys_and_values")]
     pub annotations: BTreeMap<String, String>,
 }
 
 impl PodMetadata {
-    /// Whether it says nothing.
+    /// Whether there are no labels and no annotations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.annotations.is_empty()
     }
 
-    /// The first key that is not the user's to set.
+    /// Returns the first label or annotation key that is reserved for the operator or Kubernetes.
     #[must_use]
     pub fn reserved(&self) -> Option<&str> {
         let mut labels = self.labels.keys();

@@ -10,21 +10,22 @@ use super::schema;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreStatus {
-    /// Value of the annotation `etcd.etcd.io/restore` that requested it. Absent for `spec.bootstrap.restore`.
+    /// Value of the `etcd.etcd.io/restore` annotation that requested the restore. Absent for `spec.bootstrap.restore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// How far the restore is. Completed and Rejected are final.
+    /// Phase of the restore. Completed and Rejected are final.
     #[serde(default)]
     pub phase: RestorePhase,
     /// When the operator first saw the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub requested_at: Option<Time>,
-    /// Since when a problem that the user has to fix has kept the restore from starting.
+    /// Time since which the restore has been blocked by a problem that the user must fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub blocked_since: Option<Time>,
-    /// Why the request is blocked or rejected, or why the last attempt failed. After a restore, which backups were skipped.
+    /// Reason why the request is blocked or rejected, or why the last attempt failed. After a restore, lists the
+    /// backups that were skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The last revision of the backed-up cluster that was restored.
@@ -36,7 +37,7 @@ pub struct RestoreStatus {
     pub time: Option<Time>,
 }
 
-/// How far a restore is.
+/// Phase of a restore.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RestorePhase {
     /// The operator checks the request and backs up the current data. The members still run.
@@ -48,6 +49,6 @@ pub enum RestorePhase {
     Reverting,
     /// The cluster serves the restored data.
     Completed,
-    /// The request was refused or has expired. It will never run.
+    /// The request was rejected or has expired. It will never run.
     Rejected,
 }

@@ -1,8 +1,6 @@
-//! What the fields of a spec ask of each other.
+//! Spec validation that a schema cannot express: cross-field rules and the syntax of durations, URLs and names.
 //!
-//! Owns: rules that a type cannot state, and the forms of durations, addresses and names.
-//! Always holds: each says where it is broken and what to write.
-//! Deliberately does not know: the cluster; see [`crate::validate`].
+//! Every error names the field and says how to fix it. Checks that need the cluster's state are in [`crate::validate`].
 
 use jiff::{Span, Timestamp};
 
@@ -14,10 +12,10 @@ use super::{
     google_audiences, has_secret_key, recipients,
 };
 
-/// The annotation that keeps Argo CD from deleting claims.
+/// The annotation that keeps Argo CD from deleting PVCs.
 const NOT_PRUNED: &str = "argocd.argoproj.io/sync-options";
 
-/// What is wrong, each with its place.
+/// Validation errors, each naming its field.
 pub(super) type Broken = Vec<String>;
 
 impl EtcdClusterSpec {
@@ -94,8 +92,7 @@ impl TlsOptions {
     fn broken(&self) -> Option<String> {
         let both = self.secret_ref.is_some() && self.issuer_ref.is_some();
         both.then(|| {
-            "spec.tls: secretRef and issuerRef are two ways to the same certificate: set one of them"
-                .to_owned()
+            "spec.tls: secretRef and issuerRef are mutually exclusive: set one of them".to_owned()
         })
     }
 }
@@ -126,25 +123,32 @@ impl BackupOptions {
             let (place, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
             if self.schedule.is_none() {
                 broken.push(format!(
-                    "{place} needs spec.backup.schedule: what is stored leads on from full backups, and is deleted with them"
+                    "{place} needs spec.backup.schedule: archived writes are replayed on top of \
+                     full backups, and are pruned with them"
                 ));
             }
             if continuous.seconds().is_none() {
-                broken.push(format!("{place}.interval is {interval:?}: write 1s to 5m"));
+                broken.push(format!(
+                    "{place}.interval is {interval:?}: write a duration from 1s to 5m"
+                ));
             }
             if continuous.hours().is_none() {
-                broken.push(format!("{place}.keep is {keep:?}: write a time such as 36h or 7d"));
+                broken
+                    .push(format!("{place}.keep is {keep:?}: write a duration such as 36h or 7d"));
             }
         }
         broken
     }
 }
 
-/// What is told where a key stands in place of the name of its Secret.
+/// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
 fn key_for_name(secret: Option<&SecretReference>, place: &str) -> Option<String> {
-    secret.filter(|it| has_secret_key(&it.name)).map(|_| format!(
-        "{place}.identitySecretRef has a secret key, which others may have seen by now: put it into a Secret, and write the name of that"
-    ))
+    secret.filter(|it| has_secret_key(&it.name)).map(|_| {
+        format!(
+            "{place}.identitySecretRef contains a secret key, which may have been exposed: store \
+         the key in a Secret, and give the name of that Secret here"
+        )
+    })
 }
 
 impl Bootstrap {
@@ -152,7 +156,8 @@ impl Bootstrap {
         match &self.join {
             None => self.restore.broken(),
             Some(_) if !self.restore.is_nothing() => vec![
-                "spec.bootstrap has both restore and join: a cluster begins with a backup, or joins one that runs"
+                "spec.bootstrap has both restore and join, which are mutually exclusive: set \
+                 one of them"
                     .to_owned(),
             ],
             Some(_) => Broken::new(),
@@ -180,7 +185,8 @@ impl Restore {
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());
         if self.data_dir.is_some() && !is_on_a_volume {
             broken.push(format!(
-                "{place}.dataDir needs a store.volume: of a data dir in a bucket, name the file `member/snap/db` as {place}.file"
+                "{place}.dataDir needs a store.volume: for a data directory in a bucket, set \
+                 {place}.file to its `member/snap/db` file"
             ));
         }
         if self.file.as_ref().is_some_and(|it| it.trim().is_empty()) {
@@ -208,7 +214,7 @@ impl Restore {
 }
 
 impl Store {
-    /// What is missing for anybody to use it.
+    /// Returns an error message if the store's credential settings are missing or incomplete.
     fn without_credentials(&self) -> Option<&'static str> {
         let named = self.credentials().is_some() || self.service_account_name().is_some();
         let google = self.gcs.as_ref().filter(|it| it.service_account_name.is_some());
@@ -216,16 +222,19 @@ impl Store {
             google.map(|it| it.workload_identity_provider.as_deref().unwrap_or_default());
         let azure = self.azure.as_ref().filter(|it| it.service_account_name.is_some());
         if self.volume.is_none() && !named {
-            Some("names nobody who may use it: set credentialsSecretRef, or serviceAccountName")
+            Some("has no credentials: set credentialsSecretRef or serviceAccountName")
         } else if provider.is_some_and(|it| google_audiences(it).is_none()) {
             Some(
-                "has a serviceAccountName, and Google has to know whose it is: set workloadIdentityProvider to projects/PROJECT/locations/LOCATION/clusters/CLUSTER on GKE, or to projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER",
+                "has a serviceAccountName but no valid provider: set workloadIdentityProvider \
+                 to projects/PROJECT/locations/LOCATION/clusters/CLUSTER on GKE, or to \
+                 projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER",
             )
         } else if azure
             .is_some_and(|it| it.account.as_deref().unwrap_or_default().trim().is_empty())
         {
             Some(
-                "has a serviceAccountName, which may use several storage accounts: name one in account",
+                "has a serviceAccountName but no account: set account to the name of the \
+                 storage account",
             )
         } else {
             None
@@ -241,10 +250,7 @@ impl Store {
             let named: Vec<&str> = named.filter(|(_, is)| *is).map(|(name, _)| name).collect();
             let named = match named[..] {
                 [] => String::new(),
-                _ => format!(
-                    ", and has {}: set those to null that it is not to have",
-                    named.join(" and ")
-                ),
+                _ => format!(", but has {}: set the unwanted ones to null", named.join(" and ")),
             };
             broken
                 .push(format!("{place} must have exactly one of s3, gcs, azure and volume{named}"));

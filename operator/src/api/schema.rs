@@ -1,16 +1,14 @@
-//! Schemas that the derived ones cannot give.
+//! Hand-written CRD schemas for quantities, conditions and embedded Kubernetes types.
 //!
-//! Owns: what the CRD says of quantities, conditions, and types that Kubernetes itself defines.
-//! Always holds: a field of a Kubernetes type is checked as strictly as Kubernetes would check it;
-//! only the prose of its inner fields is left out, which is nine tenths of its size (a CRD has to
-//! fit into one request, and `kubectl explain pod.spec` has the prose).
+//! Embedded types are validated as strictly as Kubernetes validates them. Descriptions of their inner fields are
+//! omitted: they make up 90% of the size, a CRD must fit into one request, and `kubectl explain pod.spec` has them.
 
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
 use super::input::{QUANTITY, RESTORE_TARGET};
 
-/// An amount of bytes.
+/// Schema of a Kubernetes quantity, such as `8Gi`.
 pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
@@ -19,8 +17,8 @@ pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Conditions are a list keyed by type, so that other controllers can add their own by
-/// server-side apply without taking ours over.
+/// Schema of a condition list. It is keyed by `type`, so that other controllers can add conditions with server-side
+/// apply without taking ownership of the operator's.
 pub(super) fn conditions(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
@@ -30,12 +28,12 @@ pub(super) fn conditions(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// A time that may be absent.
+/// Schema of a nullable timestamp.
 pub(super) fn time(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "string", "format": "date-time", "nullable": true})
 }
 
-/// A number that may as well be written as text.
+/// Schema of a restore target: an integer or a string.
 pub(super) fn number_or_text(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
@@ -44,12 +42,12 @@ pub(super) fn number_or_text(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Fields of a type that is Kubernetes' own, as it has them.
+/// Schema of a free-form object whose fields are never pruned.
 pub(super) fn anything(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }
 
-/// Labels and annotations.
+/// Schema of a string map, such as labels or annotations.
 pub(super) fn keys_and_values(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -74,7 +72,7 @@ pub(super) fn tolerations(_: &mut SchemaGenerator) -> Schema {
     of_kubernetes("tolerations")
 }
 
-pub(super) fn spread(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn topology_spread_constraints(_: &mut SchemaGenerator) -> Schema {
     of_kubernetes("topologySpreadConstraints")
 }
 
@@ -86,8 +84,8 @@ pub(super) fn pull_secrets(_: &mut SchemaGenerator) -> Schema {
     of_kubernetes("imagePullSecrets")
 }
 
-/// A type as Kubernetes 1.34 describes it in its OpenAPI document. `k8s-openapi` could give it as well: it
-/// would take half a minute of every first build.
+/// Returns the schema of a Kubernetes 1.34 type from a bundled OpenAPI excerpt. Generating it with `k8s-openapi` would
+/// add 30 s to every clean build.
 fn of_kubernetes(name: &str) -> Schema {
     let all: Value =
         serde_json::from_str(include_str!("kubernetes-types.json")).unwrap_or_default();

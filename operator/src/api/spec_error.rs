@@ -2,12 +2,12 @@
 
 use std::borrow::Borrow;
 
-/// A field that cannot be used as it is written.
+/// An invalid field in a spec.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct SpecError {
     /// The path of the field, or of an object that contains it, such as `spec.backup`.
     pub(super) path: String,
-    /// The text for the user, which names the field too.
+    /// The user-facing message, which also names the field.
     pub(crate) message: String,
 }
 
@@ -17,7 +17,8 @@ impl SpecError {
         messages.into_iter().map(|message| Self { path: path.to_owned(), message }).collect()
     }
 
-    /// Whether it may change where backups go or which are kept. That includes unknown fields such as `spec.backupPolicy`.
+    /// Whether the error may affect the backup destination or retention. That includes unknown fields such as
+    /// `spec.backupPolicy`.
     pub(crate) fn affects_backups(&self) -> bool {
         self.path.starts_with("spec.backup")
     }

@@ -1,6 +1,4 @@
-//! What users read back: the status of an `EtcdCluster`.
-//!
-//! Owns: its fields, and those of each member.
+//! The status of an `EtcdCluster` and of its members.
 
 use k8s_openapi::apimachinery::pkg::{
     api::resource::Quantity,
@@ -20,10 +18,10 @@ pub struct EtcdClusterStatus {
     /// Summary of the cluster's state.
     #[serde(default)]
     pub phase: Phase,
-    /// Voting members that were healthy when last checked. Never more than the pods that run.
+    /// Number of voting members that were healthy when last checked. Never exceeds the number of running pods.
     #[serde(default)]
     pub ready_replicas: u32,
-    /// Members of the etcd cluster, learners included, as etcd itself reports them.
+    /// Number of members, including learners, as reported by etcd.
     #[serde(default)]
     pub replicas: u32,
     /// Generation of the spec that this status reflects.
@@ -32,7 +30,7 @@ pub struct EtcdClusterStatus {
     /// etcd's cluster ID, in hexadecimal as etcdctl prints it.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Latest version of etcd that a member runs, or ran when it last answered.
+    /// Highest etcd version that any member runs, or ran when it last responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub version: Option<String>,
@@ -40,8 +38,8 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::quantity")]
     pub volume_size: Option<Quantity>,
-    /// Retention policy in force: what happens to the volumes if the cluster is deleted now. It follows
-    /// `spec.storage.retentionPolicy` within moments.
+    /// Retention policy in effect: what happens to the volumes if the cluster is deleted now. It is updated shortly
+    /// after `spec.storage.retentionPolicy` changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_policy: Option<RetentionPolicy>,
     /// Member ID of the leader, in hexadecimal.
@@ -59,22 +57,22 @@ pub struct EtcdClusterStatus {
     /// Number of quorum recoveries: restarts of the cluster from one surviving member.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub recoveries: u32,
-    /// When the last quorum recovery took place. Older backups may have writes that the cluster no longer has.
+    /// Time of the last quorum recovery. Older backups may contain writes that the cluster no longer has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub recovered_at: Option<Time>,
-    /// The last recovery for which the volumes of the other members have been set aside.
+    /// Number of the last quorum recovery for which the operator has retained the old volumes of the other members.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
-    /// Number of approvals of a recovery that came after the outage had ended. Such an approval is void.
+    /// Number of recovery approvals that were ignored because the outage had already ended.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub unused_approvals: u32,
-    /// Whether the members here are guests: others have the data as well, and can go on without them until the user has those
-    /// removed.
+    /// Whether the members have joined an external etcd cluster. Its external members also hold the data and can
+    /// continue on their own, until the user approves their removal.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub guest: bool,
-    /// While quorum is lost: the highest committed index that a member knows of. It tells one outage from
-    /// the next.
+    /// While quorum is lost: the highest committed Raft index known to any member. It distinguishes one outage from the
+    /// next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_at_index: Option<u64>,
     /// While quorum is lost: the last revision in the continuous backup.
@@ -86,18 +84,18 @@ pub struct EtcdClusterStatus {
     /// The last restore, or the one in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,
-    /// PersistentVolumes that recoveries have set aside, since they may hold writes that the survivor
-    /// lacked. Delete them when nobody needs them.
+    /// PersistentVolumes retained by quorum recoveries, because they may hold writes that the surviving member lacked.
+    /// Delete them when they are no longer needed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_volumes: Vec<String>,
     /// Backups of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
-    /// TLS, where members have certificates.
+    /// State of TLS. Present only if the members have certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
-    /// Conditions of the cluster: Available, Progressing, Degraded, Ready, BackedUp where backups are
-    /// scheduled, and CertificatesValid where TLS is used.
+    /// Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
+    /// and CertificatesValid if TLS is used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
@@ -109,7 +107,7 @@ pub struct EtcdClusterStatus {
 pub struct PendingApproval {
     /// Key of the annotation.
     pub annotation: String,
-    /// Its value. Absent where the value is the current time.
+    /// Value to give the annotation. Absent if the value must be the current time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// Reason of the condition that explains the step.
@@ -131,13 +129,13 @@ impl EtcdClusterStatus {
         self.cluster_id.is_some() && !self.awaits_first_members()
     }
 
-    /// The same for a CRD before revision 25.
+    /// Returns a copy without the fields that CRDs before revision 25 lack.
     pub(crate) fn without_restore_fields(self) -> Self {
         let (recovered_at, logged_revision, restore) = (None, None, None);
         Self { recovered_at, logged_revision, restore, pending_approvals: Vec::new(), ..self }
     }
 
-    /// The same for a CRD without `beganAgain`; None where nobody has.
+    /// Returns a copy for a CRD that lacks `beganAgain`, or `None` if no member has that field set.
     pub(crate) fn without_began_again(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
         let members =
@@ -145,7 +143,7 @@ impl EtcdClusterStatus {
         Some(Self { members: members.collect(), ..self.clone() })
     }
 
-    /// The same for a CRD of the first release, which knows fewer fields.
+    /// Returns a copy with only the fields that the CRD of the first release has.
     #[must_use]
     pub fn as_of_first_release(self) -> Self {
         Self {
@@ -180,8 +178,7 @@ pub struct MemberStatus {
     pub learner: bool,
     /// Whether the member was healthy when last checked.
     pub healthy: bool,
-    /// When the member stopped answering. Absent while it answers, and before it has answered for the
-    /// first time.
+    /// Time at which the member stopped responding. Absent while it responds, and before its first response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub last_seen: Option<Time>,
@@ -195,17 +192,17 @@ pub struct MemberStatus {
     /// Version of etcd that the member runs, or ran when it last answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Size of the member's database in bytes, accurate to a tenth.
+    /// Size of the member's database in bytes, accurate to within 10%.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub db_size: Option<i64>,
-    /// Why the member is not healthy.
+    /// Reason why the member is unhealthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// URLs at which the member serves clients. Only of members that this operator does not run.
+    /// Client URLs of the member. Set only for external members, which this operator does not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<String>,
-    /// Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator ignores
-    /// the member's answers until it is replaced.
+    /// Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator
+    /// ignores the member's responses until it is replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_again: bool,
 }
@@ -219,13 +216,13 @@ impl MemberStatus {
 /// Raft role of a member.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum MemberRole {
-    /// Leads the cluster.
+    /// The member is the Raft leader.
     Leader,
-    /// Votes.
+    /// The member votes and is not the leader.
     Follower,
-    /// Replicates the log and does not vote.
+    /// The member replicates the log but does not vote.
     Learner,
-    /// Does not answer.
+    /// The member does not respond.
     #[default]
     Unknown,
 }

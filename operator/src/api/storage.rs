@@ -1,6 +1,4 @@
-//! The volumes of members.
-//!
-//! Owns: what users say of them.
+//! The type of `spec.storage`, which configures the members' volumes.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::KubeSchema;
@@ -13,8 +11,8 @@ use super::{PodMetadata, schema};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each volume. It may be raised where the StorageClass allows volume expansion. Members are then
-    /// restarted one at a time for a larger quota, unless spec.options.quotaBackendBytes sets one.
+    /// Size of each volume. It can be increased if the StorageClass allows volume expansion. Members then restart one
+    /// at a time to raise the quota, unless spec.options.quotaBackendBytes is set.
     #[serde(default = "default_storage_size")]
     #[schemars(schema_with = "schema::quantity")]
     pub size: Quantity,
@@ -23,17 +21,17 @@ pub struct Storage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
 
-    /// What happens to the volumes when the EtcdCluster is deleted.
+    /// Whether the volumes are kept or deleted when the EtcdCluster is deleted.
     #[serde(default)]
     pub retention_policy: RetentionPolicy,
 
-    /// Labels and annotations to add to the PersistentVolumeClaims, as tools for backups and costs go by them.
+    /// Labels and annotations to add to the PersistentVolumeClaims, for example for backup or cost tools.
     #[serde(default, skip_serializing_if = "PodMetadata::is_empty")]
     pub metadata: PodMetadata,
 }
 
-/// What happens to volumes when their cluster is deleted. The volume of a member that was removed is always
-/// deleted: the others have all committed data. Volumes that a quorum recovery went on without are kept.
+/// Whether volumes are kept or deleted when their cluster is deleted. The volume of a removed member is always deleted,
+/// because the remaining members have all committed data. Volumes left out of a quorum recovery are kept.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RetentionPolicy {
     /// Volumes are kept. No other cluster adopts them.

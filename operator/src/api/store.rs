@@ -1,21 +1,19 @@
-//! Where backups are stored.
+//! Backup store configuration: buckets, volumes, and the Secret keys that hold their credentials.
 //!
-//! Owns: what users say of buckets and volumes, and the keys that are read of a Secret.
-//! Always holds: exactly one kind of store is named, and no credential stands in an object of ours.
-//! Deliberately does not know: how a store is spoken to.
+//! Invariants: exactly one kind of store is set, and credentials never appear in the operator's own resources.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Where backups are stored. Exactly one of s3, gcs, azure and volume.
+/// Destination of backups. Set exactly one of s3, gcs, azure and volume.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new(
     "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(it, it)"
 ).message("a store must have exactly one of s3, gcs, azure and volume"))]
 pub struct Store {
-    /// A bucket of Amazon S3, or of any store that speaks its protocol.
+    /// An Amazon S3 or S3-compatible bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Store>,
     /// A bucket of Google Cloud Storage.
@@ -29,7 +27,7 @@ pub struct Store {
     pub volume: Option<VolumeStore>,
 }
 
-/// A bucket of Amazon S3, or of any store that speaks its protocol.
+/// An Amazon S3 or S3-compatible bucket.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct S3Store {
@@ -40,56 +38,56 @@ pub struct S3Store {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub prefix: Option<String>,
-    /// Region of the bucket. Defaults to us-east-1. Many other stores want theirs as well.
+    /// Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also require it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// URL of the store, for example https://s3.example.org. Defaults to Amazon's.
+    /// URL of the store, for example https://s3.example.org. Defaults to Amazon S3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^https?://"))]
     pub endpoint: Option<String>,
-    /// Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-    /// endpoint is set. Without one, it is always true for a bucket with a dot in its name.
+    /// Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
+    /// endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force_path_style: Option<bool>,
-    /// Whether uploads carry a checksum (SHA-256), as buckets with Object Lock ask for. Defaults to true for
-    /// Amazon's own endpoints; some other stores refuse it.
+    /// Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
+    /// Amazon's endpoints; some other stores reject it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksums: Option<bool>,
-    /// Server-side encryption to ask for with each upload, where the bucket's policy wants it by name. By
-    /// default, the bucket decides.
+    /// Server-side encryption to request with each upload, for bucket policies that require it. By default, the
+    /// bucket's own setting applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_side_encryption: Option<ServerSideEncryption>,
     /// ID or ARN of the KMS key to encrypt with. Implies aws:kms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2048))]
     pub kms_key_id: Option<String>,
-    /// Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN if there is
-    /// one. The key ca.crt may name authorities of your own.
+    /// Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN. The optional
+    /// key ca.crt holds custom CA certificates.
     #[serde(default, skip_serializing_if = "SecretReference::is_none")]
     pub credentials_secret_ref: SecretReference,
-    /// ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-    /// association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+    /// ServiceAccount in the cluster's namespace that can access the bucket through an IAM role or an EKS Pod Identity
+    /// association. Access keys are then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
 }
 
-/// How Amazon S3 encrypts what it stores.
+/// Server-side encryption mode of Amazon S3.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerSideEncryption {
-    /// With keys of S3.
+    /// Encryption with S3-managed keys (SSE-S3).
     #[serde(rename = "AES256")]
     Aes256,
-    /// With a key of AWS KMS.
+    /// Encryption with an AWS KMS key (SSE-KMS).
     #[serde(rename = "aws:kms")]
     Kms,
-    /// With a key of AWS KMS, in two layers.
+    /// Dual-layer encryption with an AWS KMS key (DSSE-KMS).
     #[serde(rename = "aws:kms:dsse")]
     KmsTwice,
 }
 
 impl ServerSideEncryption {
-    /// As S3 has it in its headers.
+    /// Returns the value of the `x-amz-server-side-encryption` header.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -111,16 +109,17 @@ pub struct GcsStore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub prefix: Option<String>,
-    /// Secret with the key service-account.json: the key file of a service account. The key ca.crt may name
-    /// authorities of your own.
+    /// Secret with the key service-account.json, which holds the key file of a Google service account. The optional key
+    /// ca.crt holds custom CA certificates.
     #[serde(default, skip_serializing_if = "SecretReference::is_none")]
     pub credentials_secret_ref: SecretReference,
-    /// ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-    /// key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+    /// ServiceAccount in the cluster's namespace that can access the bucket through Workload Identity Federation. A key
+    /// file is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
-    /// How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
+    /// Workload identity provider of this Kubernetes cluster. On GKE:
+    /// projects/PROJECT/locations/LOCATION/clusters/CLUSTER. Elsewhere:
     /// projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
@@ -143,26 +142,26 @@ pub struct AzureStore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub prefix: Option<String>,
-    /// URL of the account, where it is not that of Azure's public cloud.
+    /// URL of the storage account. Needed only outside Azure's public cloud.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^https?://"))]
     pub endpoint: Option<String>,
-    /// Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The key ca.crt may name authorities
-    /// of your own.
+    /// Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The optional key ca.crt holds custom CA
+    /// certificates.
     #[serde(default, skip_serializing_if = "SecretReference::is_none")]
     pub credentials_secret_ref: SecretReference,
-    /// ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-    /// key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+    /// ServiceAccount in the cluster's namespace that can access the container through Microsoft Entra Workload ID. An
+    /// account key is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
-    /// Name of the storage account, beside a serviceAccountName.
+    /// Name of the storage account. Required with serviceAccountName.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub account: Option<String>,
 }
 
-/// A PersistentVolumeClaim in the namespace of the cluster. It must not be one of a member.
+/// A PersistentVolumeClaim in the namespace of the cluster. It must not be a member's data volume.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeStore {
@@ -193,7 +192,7 @@ impl SecretReference {
 }
 
 impl Store {
-    /// The folder under which everything is.
+    /// Returns the folder within the bucket or volume that holds all backups.
     #[must_use]
     pub fn prefix(&self) -> &str {
         let prefixes = [
@@ -205,8 +204,7 @@ impl Store {
         prefixes.into_iter().flatten().next().unwrap_or_default()
     }
 
-    /// The Secret that has its credentials, and the keys of it that are read: which of them has to be
-    /// there, and which environment variable it becomes.
+    /// Returns the name of the credentials Secret and the keys to read from it.
     #[must_use]
     pub fn credentials(&self) -> Option<(&str, &'static [Credential])> {
         let s3 = self.s3.as_ref().map(|it| (&it.credentials_secret_ref, S3));
@@ -217,7 +215,7 @@ impl Store {
         Some((secret.name.as_str(), keys))
     }
 
-    /// The ServiceAccount that may use it, where it is to be used without keys.
+    /// Returns the ServiceAccount for workload identity, if one is configured.
     #[must_use]
     pub fn service_account_name(&self) -> Option<&str> {
         let s3 = self.s3.as_ref().and_then(|it| it.service_account_name.as_deref());
@@ -226,7 +224,7 @@ impl Store {
         s3.or(gcs).or(azure)
     }
 
-    /// Whether it is the same place, whoever uses it.
+    /// Whether both stores refer to the same location, ignoring credentials.
     #[must_use]
     pub fn is_same_place(&self, other: &Self) -> bool {
         let place = |store: &Self| {
@@ -245,12 +243,12 @@ impl Store {
             place
         };
         let account = |store: &Self| store.azure.as_ref().and_then(|it| it.account.clone());
-        // Whoever uses keys has its name among them.
+        // With key authentication, the account name is in the Secret and cannot be compared.
         let may_be_one = account(self).zip(account(other)).is_none_or(|(one, other)| one == other);
         may_be_one && place(self) == place(other)
     }
 
-    /// How people write where an object in it is: `s3://BUCKET/PATH`.
+    /// Returns the display URL of an object in the store, such as `s3://BUCKET/PATH`.
     #[must_use]
     pub fn url(&self, path: &str) -> String {
         let place = match self {
@@ -264,25 +262,25 @@ impl Store {
     }
 }
 
-/// The environment variable of an agent with the proxy that leads to its store, whatever else is said of proxies.
+/// The agent environment variable with the proxy for its store. Overrides all other proxy settings.
 pub const STORE_PROXY: &str = "STORE_PROXY";
 
-/// The key of a store's Secret with the authorities that have signed the store's certificate. Agents get it as a
-/// file, since a list of all that a company trusts is too long for a variable.
+/// The key of the CA bundle in a store's Secret. Agents mount it as a file, because a corporate bundle can be too large
+/// for an environment variable.
 pub const STORE_AUTHORITIES: &str = "ca.crt";
-/// The environment variable of an agent with the path of that file.
+/// The agent environment variable with the path of the store's CA bundle.
 pub const STORE_AUTHORITIES_FILE: &str = "STORE_CA_FILE";
-/// The environment variable of an agent with the path of its ServiceAccount's token for Google.
+/// The agent environment variable with the path of the ServiceAccount token for Google.
 pub const STORE_TOKEN_FILE: &str = "STORE_TOKEN_FILE";
 
-/// One key of a Secret.
+/// Maps a key of a store's Secret to an environment variable of the agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Credential {
     /// The key in the Secret.
     pub key: &'static str,
-    /// The environment variable of the agent that gets it.
+    /// The agent environment variable that receives the value.
     pub variable: &'static str,
-    /// Whether a Secret may be without it.
+    /// Whether the key may be missing from the Secret.
     pub optional: bool,
 }
 
@@ -290,7 +288,7 @@ const fn credential(key: &'static str, variable: &'static str, optional: bool) -
     Credential { key, variable, optional }
 }
 
-/// A proxy may want a password, which belongs into no pod's description.
+/// The proxy URL comes from the Secret because it may contain a password, which must not appear in a pod spec.
 const PROXY: Credential = credential("HTTPS_PROXY", STORE_PROXY, true);
 
 const PROXY_ALONE: &[Credential] = &[PROXY];

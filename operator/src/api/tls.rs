@@ -1,7 +1,4 @@
-//! What a user may say of TLS.
-//!
-//! Owns: the fields of `spec.tls` and `status.tls`.
-//! Always holds: each of them may be changed at any time.
+//! The types of `spec.tls` and `status.tls`. Every field of `spec.tls` can be changed at any time.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -18,29 +15,27 @@ pub struct TlsOptions {
     #[serde(default)]
     pub mode: TlsMode,
 
-    /// Whether clients have to show a certificate. The Secret `status.tls.clientSecretName` has one for them.
-    #[serde(default = "yes")]
+    /// Whether clients must present a certificate. The Secret named in `status.tls.clientSecretName` contains one.
+    #[serde(default = "default_true")]
     pub client_certificates: bool,
 
-    /// More DNS names and IP addresses under which clients reach the cluster, for example those of a load
-    /// balancer.
+    /// Additional DNS names and IP addresses at which clients reach the cluster, for example those of a load balancer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(min = 1, max = 253)))]
     pub dns_names: Vec<String>,
 
-    /// Secret with a server certificate to use: `tls.crt`, `tls.key` and, unless clients trust its authority
-    /// anyway, `ca.crt`, as cert-manager writes them. By default, the operator has an authority of its own for
-    /// each cluster.
+    /// Secret with the server certificate, in cert-manager's layout: `tls.crt`, `tls.key` and, unless clients already
+    /// trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretReference>,
 
-    /// Issuer of cert-manager to have the server certificate signed by.
+    /// cert-manager issuer that signs the server certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerReference>,
 
-    /// Whether clients may show certificates that the same issuer has signed, or the authority of `secretRef`. Whoever
-    /// gets one of those may then do everything, or what the user of its common name may. By default they may not, but
-    /// in clusters that have let them in already.
+    /// Whether to accept client certificates signed by the issuer, or by the CA of `secretRef`. Any holder of such a
+    /// certificate then has full access, or the permissions of the user named in its common name. Defaults to false,
+    /// except in clusters that already accept them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_issuer_for_clients: Option<bool>,
 }
@@ -49,7 +44,7 @@ impl Default for TlsOptions {
     fn default() -> Self {
         Self {
             mode: TlsMode::default(),
-            client_certificates: yes(),
+            client_certificates: default_true(),
             dns_names: Vec::new(),
             secret_ref: None,
             issuer_ref: None,
@@ -58,42 +53,41 @@ impl Default for TlsOptions {
     }
 }
 
-/// Somebody who signs certificates for cert-manager.
+/// Reference to a cert-manager issuer.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct IssuerReference {
-    /// Its name.
+    /// Name of the issuer.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 
     /// `Issuer`, in the namespace of the cluster, `ClusterIssuer`, or the kind of an external issuer.
-    #[serde(default = "issuer")]
+    #[serde(default = "default_issuer_kind")]
     #[schemars(length(min = 1, max = 63))]
     pub kind: String,
 
-    /// Its API group; that of an external issuer is another one.
-    #[serde(default = "cert_manager")]
+    /// API group of the issuer. Defaults to `cert-manager.io`; set it for an external issuer.
+    #[serde(default = "default_issuer_group")]
     #[schemars(length(min = 1, max = 253))]
     pub group: String,
 }
 
-fn issuer() -> String {
+fn default_issuer_kind() -> String {
     "Issuer".to_owned()
 }
 
-fn cert_manager() -> String {
+fn default_issuer_group() -> String {
     "cert-manager.io".to_owned()
 }
 
 /// Whether clients connect over TLS.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum TlsMode {
-    /// Only over TLS.
+    /// Clients must use TLS.
     #[default]
     Required,
-    /// Over TLS or without it, while clients are being moved from one to the other. Who comes without it needs
-    /// no certificate.
+    /// Clients may use TLS or plaintext, for example during a migration. Plaintext clients need no certificate.
     Preferred,
-    /// Not over TLS.
+    /// Clients connect in plaintext.
     Disabled,
 }
 
@@ -101,31 +95,31 @@ pub enum TlsMode {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsStatus {
-    /// Secret with which clients connect: `ca.crt`, `tls.crt` and `tls.key`.
+    /// Name of the Secret that clients connect with. It contains `ca.crt`, `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret_name: Option<String>,
-    /// When the server certificate expires, or a client or peer certificate whose renewal is overdue. The operator renews its
-    /// own certificates four months before they expire.
+    /// Expiry time of the server certificate, or of a client or peer certificate whose renewal is overdue. The operator
+    /// renews its own certificates four months before they expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub not_after: Option<Time>,
-    /// How members reach each other.
+    /// Whether peer connections between members use TLS.
     #[serde(default)]
     pub peers: PeerConnections,
 }
 
-/// How members reach each other.
+/// Whether peer connections between members use TLS.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum PeerConnections {
-    /// Without TLS.
+    /// All peer connections are plaintext.
     #[default]
     Plain,
-    /// Some over TLS and some without it, while that is being changed.
+    /// Some peer connections use TLS and some do not, during a migration.
     Mixed,
-    /// Over TLS.
+    /// All peer connections use TLS.
     Secure,
 }
 
-fn yes() -> bool {
+fn default_true() -> bool {
     true
 }

@@ -1,7 +1,6 @@
-//! Users of a cluster: the `EtcdUser` resource.
+//! The `EtcdUser` resource.
 //!
-//! Owns: the Rust types from which its schema is generated.
-//! Always holds: a name that stands for somebody else in etcd is refused by the API server.
+//! Invariants: the API server rejects the names `root` and `client`, which are reserved in etcd.
 
 use std::sync::LazyLock;
 
@@ -43,26 +42,27 @@ use super::{
         "metadata.name must have 63 characters or fewer: it is the common name of a certificate"
     ),
     validation = Rule::new("!(self.metadata.name in ['root', 'client'])").message(
-        "metadata.name must not be root, which is the operator, or client, which is the certificate that all applications of the cluster share"
+        "metadata.name must not be root (reserved for the operator) or client (reserved for the \
+         cluster's shared client certificate)"
     ),
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdUserSpec {
-    /// The EtcdCluster, in the same namespace. Its clients have to show certificates.
+    /// The EtcdCluster, in the same namespace. It must require client certificates.
     pub cluster_ref: ClusterReference,
-    /// What the user may do. Left out, nothing.
+    /// Keys that the user can access. Defaults to none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub permissions: Vec<KeyPermission>,
 
-    /// What was written and cannot be, in words for people.
+    /// Errors found while parsing and validating the spec.
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 }
 
 impl<'de> Deserialize<'de> for EtcdUserSpec {
-    /// Never fails for what is in a field; see [`super::input`].
+    /// Never fails because of a field's value; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| schema_of_spec(&EtcdUser::crd()));
         let mut input = Input::read(Value::deserialize(written)?, &SCHEMA);
@@ -79,37 +79,37 @@ impl<'de> Deserialize<'de> for EtcdUserSpec {
     }
 }
 
-/// Access to one key, or to all that begin alike.
+/// Access to a single key, or to all keys with a prefix.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyPermission {
-    /// The key.
+    /// A single key. Mutually exclusive with `prefix`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub key: Option<String>,
-    /// Begin of the keys, for example `/billing/`. An empty one stands for all keys.
+    /// A key prefix, for example `/billing/`. An empty prefix matches all keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub prefix: Option<String>,
-    /// What the user may do with them.
+    /// Operations that the user may perform on the keys.
     #[serde(default)]
     pub access: Access,
 }
 
-/// What somebody may do with a key.
+/// Operations that a user may perform on a key.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Access {
     /// Read and watch.
     Read,
     /// Put and delete.
     Write,
-    /// Both.
+    /// Read, watch, put and delete.
     #[default]
     ReadWrite,
 }
 
 impl Access {
-    /// What both allow together.
+    /// Returns the union of both access levels.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         if self == other { self } else { Self::ReadWrite }
@@ -120,10 +120,10 @@ impl Access {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdUserStatus {
-    /// Secret with which the user connects: `ca.crt`, `tls.crt` and `tls.key`.
+    /// Name of the Secret that the user connects with. It contains `ca.crt`, `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_name: Option<String>,
-    /// Name of the EtcdCluster that knows the user.
+    /// Name of the EtcdCluster in which the user exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// Generation of the spec that this status reflects.

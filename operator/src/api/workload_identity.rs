@@ -1,18 +1,16 @@
-//! How Google knows the ServiceAccounts of a Kubernetes cluster.
-//!
-//! Owns: the names of such a cluster as people find them, and what Google makes of each.
+//! Derives the token audiences for Google Workload Identity Federation from a provider name.
 
-/// Whom a token of a ServiceAccount is for, and whom Google takes it to be from.
+/// The audiences needed to exchange a ServiceAccount token for a Google access token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Audiences {
-    /// In the token.
+    /// The audience of the projected ServiceAccount token.
     pub(crate) of_token: String,
-    /// In the request that exchanges it.
+    /// The audience in the token exchange request.
     pub(crate) of_exchange: String,
 }
 
-/// Both, for a provider with or without the host of Google's API before it. Each GKE cluster is one, in the pool of its
-/// project.
+/// Returns the audiences for a workload identity provider, given with or without Google's API host. A GKE cluster is a
+/// provider in its project's pool.
 pub(crate) fn google_audiences(provider: &str) -> Option<Audiences> {
     let provider = provider.trim();
     let name = &provider[provider.find("projects/")?..];

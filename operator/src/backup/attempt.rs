@@ -1,9 +1,11 @@
-//! The way of one backup: from pod to pod until one of them has made it.
+//! State machine of one EtcdBackup: starts backup pods and retries with backoff until one succeeds.
 //!
-//! Owns: what follows from how the last pod ended, and from one that cannot be made.
-//! Always holds: one pod at a time. A backup that exists is never made again: what a pod said last stands in the
-//! status before the pod is deleted. It has the data of the cluster that there was when it was asked for, or there is
-//! none: a copy of an EtcdBackup is never made of a later cluster. Each comes to an end, whatever holds it up.
+//! Invariants:
+//! - At most one pod runs at a time.
+//! - A completed backup is never repeated: the pod's result is in the status before the pod is deleted.
+//! - A backup holds the data of the etcd cluster that existed when it was requested. A copied EtcdBackup never backs up
+//!   a later cluster.
+//! - Every backup eventually completes or fails.
 
 mod source;
 
@@ -19,77 +21,78 @@ use crate::{
     observe::{AgentPod, AgentState, BEFORE_UPGRADE, lacks_etcdutl},
 };
 
-/// A backup is given up this long after it was asked for, if its last pod has failed.
+/// Time after an EtcdBackup's creation from which a failed attempt is no longer retried.
 const GIVEN_UP_AFTER: SignedDuration = SignedDuration::from_hours(1);
-/// A pod that has not started by then has a problem.
+/// Time after which a backup pod that has not started counts as stuck.
 const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(2);
-/// Between two pods, at first and at most.
+/// Initial delay between attempts. It doubles up to `MAX_RETRY_DELAY`.
 const PAUSE: SignedDuration = SignedDuration::from_secs(10);
 const PAUSE_AT_MOST: SignedDuration = SignedDuration::from_mins(10);
-/// What can only be waited for is looked at again after this long.
+/// Requeue interval while a backup waits for its pod or for a prerequisite.
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(10);
-/// The same for the end of another backup, which may take seconds.
+/// Requeue interval while a backup waits for another backup, which may finish within seconds.
 const NEXT_TURN: SignedDuration = SignedDuration::from_secs(2);
 
-/// The annotation of a backup that a schedule has asked for: it is kept by the schedule's rule.
+/// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
 pub(crate) const SCHEDULED: &str = "etcd.etcd.io/scheduled";
 
-/// What is seen of a backup.
+/// The observed state of an EtcdBackup, its cluster and its pod.
 pub struct Seen<'a> {
-    /// The backup itself.
     pub backup: &'a EtcdBackup,
-    /// The cluster that it names, if there is one.
+    /// The EtcdCluster that the backup references, if it exists.
     pub cluster: Option<&'a EtcdCluster>,
-    /// ID of the etcd cluster that there is now, if it has begun.
+    /// The current etcd cluster ID, once the cluster has bootstrapped.
     pub cluster_id: Option<&'a String>,
-    /// The pod of the last attempt, if it is there.
+    /// The pod of the last attempt, if it exists.
     pub pod: Option<&'a AgentPod>,
-    /// Whether the operator knows in which image pods run.
+    /// Whether the operator has an image configured for backup pods.
     pub has_image: bool,
 }
 
-/// A pod to be made.
+/// Parameters of a backup pod to create.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Attempt {
-    /// Which one it is, from 1.
+    /// The attempt number, starting at 1.
     pub number: u32,
-    /// Name of the member to read.
+    /// Name of the member to take the snapshot from.
     pub member: String,
-    /// Where the backup goes.
+    /// The destination of the backup.
     pub store: Store,
-    /// Whether it is looked for there and never made: it stands for data of before this cluster.
+    /// Whether the pod only looks up an existing backup in the store, because the EtcdBackup refers to an earlier
+    /// cluster.
     pub only_found: bool,
 }
 
-/// What to do next.
+/// The next step in reconciling an EtcdBackup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// The status as it should be.
+    /// The status to write.
     pub status: EtcdBackupStatus,
-    /// A pod to be made, before the status is written.
+    /// A pod to create before the status is written.
     pub start: Option<Attempt>,
-    /// Whether the pod of the last attempt is to go, after the status is written. Those of earlier ones always are.
+    /// Whether to delete the last attempt's pod after the status is written. Pods of earlier attempts are always
+    /// deleted.
     pub clean_up: bool,
-    /// Names of earlier backups that are in the store no more.
+    /// Names of earlier backups that were pruned from the store.
     pub pruned: Vec<String>,
-    /// When to look again if nothing happens. None: never.
+    /// The requeue delay, or `None` for no requeue.
     pub again: Option<SignedDuration>,
 }
 
 impl Step {
-    /// Only this is told, until the next look.
+    /// Returns a step that only writes `status` and requeues after `again`.
     fn tell(status: EtcdBackupStatus, again: Option<SignedDuration>) -> Self {
         Self { status, start: None, clean_up: false, pruned: Vec::new(), again }
     }
 
-    /// Only this is told, for good.
+    /// Returns a step that writes `status`, deletes the pod and does not requeue.
     fn end(seen: &Seen<'_>, status: EtcdBackupStatus) -> Self {
         let clean_up = seen.pod.is_some_and(|pod| !pod.terminating);
         Self { clean_up, ..Self::tell(status, None) }
     }
 }
 
-/// Decides what to do next.
+/// Decides the next step for an EtcdBackup.
 #[must_use]
 pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
     let last = seen.backup.status.clone();
@@ -100,20 +103,22 @@ pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
-            "{name} became another etcd cluster before this backup was made: what was there before a restore is in the EtcdBackup with the annotation etcd.etcd.io/before-restore, if there is one"
+            "the etcd cluster of {name} was replaced before this backup was taken: the data \
+             from before a restore is in the EtcdBackup with the annotation \
+             etcd.etcd.io/before-restore, if there is one"
         );
         return give_up(seen, status.because(BackupWaitReason::NotStarted, why));
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     match pod.map(|pod| &pod.state) {
-        // The pod has not started, and what it needs was deleted with the cluster.
+        // The pod has not started, and the objects that it needs were deleted with the cluster.
         Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
             begin(seen, status, now)
         }
         Some(AgentState::Running { trouble: Some(why) })
             if is_late(seen, now) && pod.is_some_and(|pod| never_starts(pod, now)) =>
         {
-            let message = format!("attempt {} never began: {why}", status.attempts);
+            let message = format!("attempt {} never started: {why}", status.attempts);
             give_up(seen, status.because(not_started(why), message))
         }
         Some(AgentState::Running { trouble: Some(why) }) => {
@@ -126,13 +131,13 @@ pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
         Some(AgentState::Failed { message, finished }) => {
             failed(seen, status, message, finished.unwrap_or(now), now)
         }
-        // The first one, or one that somebody has deleted, or whose node is lost.
+        // No pod: this is the first attempt, or the pod was deleted, or its node was lost.
         None => begin(seen, status, now),
     }
 }
 
-/// Whether a backup before an upgrade has failed, and a restore has replaced the etcd cluster that it was meant to save. It has
-/// to be deleted, so that the upgrade gets a backup of the restored cluster.
+/// Whether a pre-upgrade backup has failed and a restore has since replaced the etcd cluster. Such a backup must be
+/// deleted, so that the upgrade gets a backup of the restored cluster.
 pub(crate) fn is_superseded(seen: &Seen<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
@@ -147,7 +152,8 @@ fn not_started(trouble: &str) -> BackupWaitReason {
     }
 }
 
-/// Clears what kept a pod from starting, now that one runs. Why an earlier attempt failed stays until one succeeds.
+/// Clears the reason why a pod could not start, once one is running. The error of an earlier attempt stays until one
+/// succeeds.
 fn without_solved_problem(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
@@ -157,15 +163,15 @@ fn without_solved_problem(status: EtcdBackupStatus) -> EtcdBackupStatus {
     }
 }
 
-/// What was told last, with the cluster whose data it is to have.
+/// Returns the backup's current status, with `cluster_id` set to the current etcd cluster if it was unset.
 fn status(seen: &Seen<'_>) -> EtcdBackupStatus {
     let status = seen.backup.status.clone().unwrap_or_default();
     let cluster_id = status.cluster_id.or_else(|| seen.cluster_id.cloned());
     EtcdBackupStatus { cluster_id, ..status }
 }
 
-/// What to do where the next pod cannot be made now. One that the schedule will ask for again is not waited for longer than
-/// others are tried; nor is one that is `refused`.
+/// Returns the step for a backup whose next pod cannot be created yet. After `BACKUP_RETRY_TIMEOUT`, the backup fails
+/// if it is scheduled or if the API server rejected the pod (`refused`).
 #[must_use]
 pub fn held_up(seen: &Seen<'_>, why: String, refused: bool, now: Timestamp) -> Step {
     let comes_again = seen.backup.annotations().contains_key(SCHEDULED);
@@ -180,7 +186,7 @@ fn give_up(seen: &Seen<'_>, status: EtcdBackupStatus) -> Step {
     Step::end(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
 }
 
-/// Whether what fails now is not tried again.
+/// Whether the backup is too old for a failed attempt to be retried.
 fn is_late(seen: &Seen<'_>, now: Timestamp) -> bool {
     let created = seen.backup.creation_timestamp();
     created.is_some_and(|created| now.duration_since(created.0) >= GIVEN_UP_AFTER)
@@ -193,16 +199,20 @@ fn never_starts(pod: &AgentPod, now: Timestamp) -> bool {
 
 fn succeeded(seen: &Seen<'_>, status: EtcdBackupStatus, words: &str, now: Timestamp) -> Step {
     let Ok(Done { backup, pruned }) = serde_json::from_str::<Done>(words) else {
-        let message = format!("the pod said that it is done, and not what it has made: {words:?}");
+        let message = format!(
+            "the backup pod succeeded, but its termination message is not a backup result: \
+             {words:?}"
+        );
         let status = status.because(BackupWaitReason::AttemptFailed, message);
         return Step::tell(EtcdBackupStatus { phase: BackupPhase::Failed, ..status }, None);
     };
     let store = status.store.clone().unwrap_or_default();
-    // One that came back without its status, or whose name was used before.
+    // The store already had the backup: the EtcdBackup was recreated without its status, or its name was reused.
     let created = seen.backup.creation_timestamp().map(|it| it.0);
     let was_there = created.is_some_and(|created| backup.time < created);
     let message = format!(
-        "the store had a backup of this name already, as of {}: for another one, make an EtcdBackup with another name",
+        "the store already has a backup of this name, taken at {}: to take a new one, create an \
+         EtcdBackup with another name",
         backup.time
     );
     let completed = if was_there { backup.time } else { now };
@@ -222,7 +232,7 @@ fn succeeded(seen: &Seen<'_>, status: EtcdBackupStatus, words: &str, now: Timest
         completed: Timestamp::from_second(completed.as_second()).ok().map(Time),
         ..status
     };
-    // The pod stays until the status is known to say so: without either, it would be made again.
+    // Keep the pod until the completed status is observed. Without either, the backup would be repeated.
     Step { pruned, ..Step::tell(status, None) }
 }
 
@@ -249,7 +259,7 @@ fn failed(
     begin(seen, status, now)
 }
 
-/// Makes the next pod, or says what is missing for it.
+/// Returns a step that starts the next attempt, or that reports the missing prerequisite.
 fn begin(seen: &Seen<'_>, status: EtcdBackupStatus, now: Timestamp) -> Step {
     let number = status.attempts + 1;
     let (member, store) = match source::find(seen, number) {
@@ -259,7 +269,7 @@ fn begin(seen: &Seen<'_>, status: EtcdBackupStatus, now: Timestamp) -> Step {
             if is_late(seen, now) {
                 return give_up(seen, status);
             }
-            // The pod that failed last has nothing to add, and its cluster may be gone.
+            // Delete the last failed pod: it has no more information, and its cluster may be gone.
             return Step { again: Some(LOOK_AGAIN), ..Step::end(seen, status) };
         }
     };

@@ -1,9 +1,7 @@
-//! Whether an EtcdBackup stands for data of before its cluster.
+//! Detects an EtcdBackup that refers to data from before its cluster existed.
 //!
-//! Owns: what its name, its annotations and its labels promise.
-//! Always holds: where one of them names another time or another cluster, nobody has asked for a backup of now: the
-//! EtcdBackup was copied, with its namespace or by hand.
-//! Deliberately does not know: whether a store has that data.
+//! If its name, annotations or labels point to an earlier time or another cluster, the object was copied, by hand or
+//! with its namespace, and does not request a new backup. This module does not check that the store has the data.
 
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
@@ -14,13 +12,13 @@ use crate::{
     observe::{BEFORE_RESTORE, BEFORE_UPGRADE},
 };
 
-/// Velero puts it on all that it restores.
+/// The label that Velero puts on every object that it restores.
 const RESTORED: &str = "velero.io/restore-name";
 
-/// Whoever names backups after the time by hand may live this far west.
+/// The largest offset behind UTC. A user may name a backup after the local time.
 const WEST: SignedDuration = SignedDuration::from_hours(12);
 
-/// `cluster_id` is that of the etcd cluster that there is now.
+/// Whether `backup` is a copy that refers to an earlier cluster. `cluster_id` is the current etcd cluster ID.
 pub(crate) fn is_of_before(
     backup: &EtcdBackup,
     cluster: &EtcdCluster,
@@ -48,7 +46,7 @@ pub(crate) fn is_of_before(
     time.is_some_and(|time| time < since)
 }
 
-/// The time in the name of a backup that a schedule has asked for.
+/// Parses the timestamp in the name of a scheduled backup.
 fn time_in(name: &str, cluster: &str) -> Option<Timestamp> {
     let stamp = name.strip_prefix(cluster)?.strip_prefix('-')?;
     let time = DateTime::strptime("%Y%m%d-%H%M", stamp).ok()?;
@@ -61,7 +59,7 @@ mod tests {
 
     use super::*;
 
-    /// For a cluster of noon, whose etcd cluster has the ID c1.
+    /// Calls `predates_cluster` for a cluster that was created at noon and has the etcd cluster ID c1.
     fn is_it(name: &str, metadata: Value) -> bool {
         let mut backup = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
@@ -86,10 +84,10 @@ mod tests {
         let at = |time| noted(SCHEDULED, time);
         assert!(is_it("demo-20261220-0600", at("2026-12-20T06:00:00Z")));
         assert!(!is_it("demo-20261220-1800", at("2026-12-20T18:00:00Z")));
-        // The annotation did not come along.
+        // The annotation was not copied.
         assert!(is_it("demo-20261219-0600", json!({})));
         assert!(!is_it("demo-20261220-1800", json!({})));
-        // By somebody in New York, by his clock.
+        // Named by a user in New York after the local time.
         assert!(!is_it("demo-20261220-0710", json!({})));
     }
 

@@ -1,8 +1,7 @@
-//! Whether every write is stored.
+//! Computes the status of continuous backup and its part of the `BackedUp` condition.
 //!
-//! Owns: what the status and the condition `BackedUp` say of it.
-//! Always holds: a follower that is started anew is no news; one that does not follow for long is. After a gap, moments can
-//! be had again from the full backup on that has closed it.
+//! Invariants: a restart of the log archiver is not reported, but a long stall is. After a gap in the log,
+//! point-in-time recovery is available again from the full backup that closed the gap.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,7 +11,7 @@ use crate::{
     observe::{Backups, Follower, LogView},
 };
 
-/// Nothing may be stored for this long before that is told, or for two intervals.
+/// Minimum time that log archiving must stall before it is reported. Two upload intervals apply if they are longer.
 const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
 
 fn patience(backups: &Backups) -> SignedDuration {
@@ -20,33 +19,41 @@ fn patience(backups: &Backups) -> SignedDuration {
     PATIENCE.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
-/// Status, reason and message of the condition; None where there is no news of it, or nobody wants it.
+/// Returns the status, reason and message of `BackedUp` for continuous backup, or `None` if it is disabled or there is
+/// nothing to report.
 pub(super) fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, String)> {
     let keep = &backups.options.continuous.as_ref()?.keep;
     let (log, follower) = (&backups.log, backups.log.follower.as_ref());
     let failing = backups.latest.as_ref().and_then(|it| it.failing.as_ref());
     if let Some((_, why)) = failing.filter(|_| follower.is_none()) {
-        return Some((false, LogView::FALLING_BEHIND, format!("writes are not stored: {why}")));
+        return Some((
+            false,
+            LogView::FALLING_BEHIND,
+            format!("writes are not being archived: {why}"),
+        ));
     }
     if let Some(since) = log.stalled_since.or(follower.and_then(|it| it.silent_since))
         && (log.was_behind || now.duration_since(since) >= patience(backups))
     {
         let latest = backups.latest.as_ref();
         let latest = latest.and_then(|it| Some((it.name.as_ref()?, it.time?)));
-        let latest =
-            latest.map(|(name, time)| format!("; the latest full backup, {name}, is of {time}"));
-        let why = follower.map_or("its pod does not exist", |it| {
-            it.why.as_deref().unwrap_or("its pod does not say why")
+        let latest = latest
+            .map(|(name, time)| format!("; the latest full backup, {name}, was taken at {time}"));
+        let why = follower.map_or("the log archiver pod does not exist", |it| {
+            it.why.as_deref().unwrap_or("the log archiver pod reports no reason")
         });
-        let message =
-            format!("writes are not stored since {since}: {why}{}", latest.unwrap_or_default());
+        let message = format!(
+            "writes have not been archived since {since}: {why}{}",
+            latest.unwrap_or_default()
+        );
         return Some((false, LogView::FALLING_BEHIND, message));
     }
     // A pod that is only being recreated is not reported.
     follower?;
     let since = status(backups)?.since?.0;
     let message = format!(
-        "every write is stored within seconds, and every moment since {since} can be restored, for {keep}"
+        "every write is archived within seconds; point-in-time recovery is available from \
+         {since}, with a retention of {keep}"
     );
     Some((true, "Continuous", message))
 }
@@ -55,7 +62,7 @@ pub(super) fn status(backups: &Backups) -> Option<ContinuousStatus> {
     backups.options.continuous.as_ref()?;
     let follower = backups.log.follower.as_ref();
     let following = follower.is_some_and(|it| it.silent_since.is_none());
-    // One that finds a newer full backup than the end of the log may go on from that.
+    // A stalled archiver that finds a full backup newer than the end of the log may resume from it, leaving a gap.
     let completed = backups.latest.as_ref().and_then(|it| it.completed);
     let is_passed_over =
         |it: &Follower| it.silent_since.is_some_and(|since| completed > Some(since));
@@ -102,7 +109,7 @@ mod tests {
     #[test]
     fn a_follower_that_is_started_anew_is_no_news_and_one_that_is_away_for_long_is() {
         let follows = backups(Follower::default(), ContinuousStatus::default());
-        let known = status(&follows).expect("it is wanted");
+        let known = status(&follows).expect("continuous backup is enabled");
         assert_eq!((known.following, known.since.as_ref()), (true, Some(&Time(at("06:00:00")))));
         let told = |backups: &Backups, now| {
             super::super::condition(backups, at(now)).map(|(holds, reason, _)| (holds, reason))
@@ -112,8 +119,11 @@ mod tests {
         assert_eq!(told(&away, "07:04:59"), Some((true, "Continuous")));
         assert_eq!(told(&away, "07:05:00"), Some((false, "FallingBehind")));
         let (_, _, message) = super::super::condition(&away, at("07:05:00")).expect("told");
-        assert!(message.contains("503 SlowDown; the latest full backup, b, is of"), "{message}");
-        // Before it has ever followed, nothing is promised.
+        assert!(
+            message.contains("503 SlowDown; the latest full backup, b, was taken at"),
+            "{message}"
+        );
+        // Nothing is reported before the archiver has run for the first time.
         let new = backups(silent("07:00:00"), ContinuousStatus::default());
         assert_eq!(told(&new, "07:01:00"), None);
     }
@@ -122,9 +132,10 @@ mod tests {
     fn after_a_gap_moments_count_from_the_backup_that_has_closed_it() {
         let known = ContinuousStatus { following: true, since: Some(Time(at("02:00:00"))) };
         let lost = Follower { wants_backup: Some(at("07:00:00")), ..silent("07:00:00") };
-        let lost = status(&backups(lost, known)).expect("it is wanted");
+        let lost = status(&backups(lost, known)).expect("continuous backup is enabled");
         assert_eq!(lost, ContinuousStatus::default());
-        let again = status(&backups(Follower::default(), lost)).expect("it is wanted");
+        let again =
+            status(&backups(Follower::default(), lost)).expect("continuous backup is enabled");
         assert_eq!(again.since, Some(Time(at("06:00:00"))));
     }
 

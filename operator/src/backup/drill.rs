@@ -1,9 +1,7 @@
-//! Drills: the latest backup is restored on schedule, and compared with what was backed up.
+//! Plans drills: scheduled restore tests that restore the latest backup into a temporary cluster and verify its data.
 //!
-//! Owns: when a drill is due, when it has failed, and when its cluster goes.
-//! Always holds: one at a time. How it went stands in the status before its cluster is deleted. Times that were
-//! missed are made up for once.
-//! Deliberately does not know: how a cluster is made, and how it is compared.
+//! Invariants: one drill runs at a time. Its result is in the status before its cluster is deleted. One drill makes up
+//! for any number of missed schedule times.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -14,26 +12,26 @@ use crate::{
     observe::{Backups, DrillCluster},
 };
 
-/// What fails after this long is not waited for any more: a store may be away for a while.
+/// Age from which an error fails a drill. Earlier errors are tolerated, because the store may be briefly unavailable.
 const PATIENCE: SignedDuration = SignedDuration::from_mins(15);
-/// Nothing takes longer, however large it is: pods that fetch a backup are ended by then.
+/// The maximum duration of a drill of any size. Pods that download a backup are terminated by then.
 const AT_MOST: SignedDuration = SignedDuration::from_hours(7);
 
-/// What to do for a drill.
+/// The next action for a restore drill.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DrillStep {
-    /// Nothing now.
+    /// Do nothing for now.
     Wait,
-    /// A cluster of one is to be made.
+    /// Create a single-member cluster from a backup.
     Begin {
-        /// The backup that it begins with.
+        /// Name of the backup to restore.
         backup: String,
     },
-    /// Its cluster is to be deleted.
+    /// Delete the drill's temporary cluster.
     CleanUp,
 }
 
-/// Decides what to do next, and what the status says of drills.
+/// Returns the next drill action and the drill status to write.
 #[must_use]
 pub fn drill(
     backups: &Backups,
@@ -50,7 +48,7 @@ pub fn drill(
         let status = DrillStatus { scheduled, ..status };
         return (DrillStep::Begin { backup }, status);
     };
-    // Whoever made it may have died before that was written down.
+    // The operator may have crashed after creating the cluster and before recording that in the status.
     let begun = due(backups, cluster.created).map(Time);
     let status = DrillStatus { scheduled: begun.or(status.scheduled), ..status };
     let is_told = status.backup.as_ref() == Some(&cluster.backup)
@@ -65,7 +63,7 @@ pub fn drill(
     (DrillStep::Wait, drilled(status, &cluster.backup, result, now))
 }
 
-/// The status after a drill. One that has passed may have a doubt.
+/// Returns the status of a finished drill. `Ok(Some(_))` means that it passed with a warning.
 #[must_use]
 pub fn drilled(
     status: DrillStatus,
@@ -87,12 +85,12 @@ fn result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<String
     let given_up = match &cluster.trouble {
         Some(trouble) => (age >= PATIENCE).then(|| Err(trouble.clone())),
         None => (age >= AT_MOST)
-            .then(|| Err(format!("it was not restored and compared within {AT_MOST:?}"))),
+            .then(|| Err(format!("the backup was not restored and verified within {AT_MOST:?}"))),
     };
     cluster.compared.clone().or(given_up)
 }
 
-/// The last time of the schedule for which there was no drill yet.
+/// Returns the latest schedule time for which no drill has started yet.
 fn due(backups: &Backups, now: Timestamp) -> Option<Timestamp> {
     let schedule: Schedule = backups.options.drill.as_ref()?.parse().ok()?;
     let last = backups.drill.scheduled.as_ref().map(|it| it.0);
@@ -148,7 +146,7 @@ mod tests {
         assert_eq!(begin, DrillStep::Begin { backup });
         assert_eq!(step(&begun, None, "03:00:20").0, DrillStep::Wait);
         let restored = cluster(Some(Ok(None)), None);
-        // The operator has died before it wrote down that it had begun.
+        // The operator crashed before it recorded the start of the drill.
         let (wait, told) = step(&none, Some(&restored), "03:01:00");
         assert_eq!((wait, told.passed), (DrillStep::Wait, Some(true)));
         assert_eq!(told.scheduled, begun.scheduled);
@@ -182,7 +180,7 @@ mod tests {
         let mut restored = cluster(Some(Ok(None)), None);
         restored.compared = Some(Ok(Some("not compared".to_owned())));
         let told = drill_at(DrillStatus::default(), Some(&restored), "03:01:00").1;
-        assert_eq!(told.passed, Some(true), "etcd has begun with it");
+        assert_eq!(told.passed, Some(true), "etcd started from the backup");
         assert_eq!(told.message.as_deref(), Some("not compared"));
     }
 }

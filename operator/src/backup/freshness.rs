@@ -1,7 +1,6 @@
-//! Whether the latest backup is young enough.
+//! Computes the `BackedUp` condition and `status.backup`.
 //!
-//! Owns: the condition `BackedUp`, and what the status says of backups.
-//! Always holds: the condition changes with time alone, also when nothing happens at all.
+//! The condition depends on the time, so it can change without any other event.
 
 use jiff::{SignedDuration, Span, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,13 +11,13 @@ use crate::{
     observe::Backups,
 };
 
-/// Two scheduled backups may be missing for this long.
+/// Time after the second missed scheduled backup until the latest backup counts as too old.
 const GRACE: SignedDuration = SignedDuration::from_hours(1);
 
-/// The time from which on the latest backup is too old. None: it never is.
+/// Returns the time at which the latest backup becomes too old, or `None` if it never does.
 fn fresh_until(backups: &Backups, last: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
-        // The schema takes nothing else.
+        // Validation rejects values that do not parse.
         let age = age.parse::<Span>().ok()?;
         let age = age.to_duration(jiff::SpanRelativeTo::days_are_24_hours());
         return last.checked_add(age.ok()?).ok();
@@ -28,8 +27,8 @@ fn fresh_until(backups: &Backups, last: Timestamp) -> Option<Timestamp> {
     second.checked_add(GRACE).ok()
 }
 
-/// Whether the cluster is backed up: status, reason and message of the condition. None where nobody has asked
-/// for regular backups or drills.
+/// Returns the status, reason and message of the `BackedUp` condition, or `None` if no regular backups or drills are
+/// configured.
 #[must_use]
 pub fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, String)> {
     let options = &backups.options;
@@ -41,7 +40,8 @@ pub fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static st
                 "spec.backup.{field} {text:?} never fires: choose a day that exists in that month"
             )),
             Err(error) => Some(format!(
-                "spec.backup.{field} {text:?} is not five fields of cron, as in `0 */6 * * *`: {error}"
+                "spec.backup.{field} {text:?} is not a five-field cron expression such as `0 \
+                 */6 * * *`: {error}"
             )),
         }
     });
@@ -61,25 +61,25 @@ pub fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static st
     }
 }
 
-/// What the last drill could not find out is said beside what is known.
+/// Appends the last drill's warning, if any, to the condition's message.
 fn with_doubt(
     backups: &Backups,
     (holds, reason, mut message): (bool, &'static str, String),
 ) -> (bool, &'static str, String) {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(doubt) = drill.and_then(|it| it.message.as_ref()) {
-        message = format!("{message}; the last drill: {doubt}");
+        message = format!("{message}; warning from the last restore drill: {doubt}");
     }
     (holds, reason, message)
 }
 
-/// A backup that cannot be restored is none.
+/// Returns a false `BackedUp` condition if the last drill failed to restore its backup.
 fn drill_failed(backups: &Backups) -> Option<(bool, &'static str, String)> {
     let drill = &backups.drill;
     backups.options.drill.as_ref()?;
     let backup = drill.backup.as_ref().filter(|_| drill.passed == Some(false))?;
     let why = drill.message.as_deref().unwrap_or_default();
-    let message = format!("{backup} was restored for a drill, and that failed: {why}");
+    let message = format!("the restore drill of backup {backup} failed: {why}");
     Some((false, "DrillFailed", message))
 }
 
@@ -88,22 +88,24 @@ fn freshness(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, S
     let last = latest.time.or(backups.since)?;
     let until = fresh_until(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
-    let because =
-        failing.map_or_else(String::new, |why| format!("; a later one is not complete: {why}"));
+    let because = failing
+        .map_or_else(String::new, |why| format!("; a newer backup has not completed: {why}"));
     Some(match (latest.name, now < until) {
         (Some(name), true) => {
             (true, "Fresh", format!("{name} has every write up to {last}{because}"))
         }
-        (Some(name), false) => {
-            (false, "TooOld", format!("the latest backup, {name}, is of {last}{because}"))
-        }
+        (Some(name), false) => (
+            false,
+            "TooOld",
+            format!("the latest backup, {name}, is too old: it was taken at {last}{because}"),
+        ),
         (None, _) => {
             (false, "NeverYet", format!("there is no backup of this cluster yet{because}"))
         }
     })
 }
 
-/// What the status says of backups.
+/// Computes `status.backup`.
 #[must_use]
 pub fn status(backups: &Backups) -> BackupStatus {
     let latest = backups.latest.clone().unwrap_or_default();

@@ -1,9 +1,7 @@
-//! When a cluster is backed up, and whether its latest backup is young enough.
+//! Backup decisions: attempts of an EtcdBackup, backup and drill schedules, and the `BackedUp` condition.
 //!
-//! Owns: the way of one backup from one pod to the next, the schedules of backups and drills, and the condition
-//! `BackedUp`.
-//! Always holds: everything here is a function of what is seen and the time; what has to be remembered stands in
-//! the status. Times that were missed are made up for once.
+//! Invariants: everything here is a pure function of the observed state and the time; persistent state lives in the
+//! status. One run makes up for any number of missed schedule times.
 
 mod attempt;
 mod before;

@@ -1,23 +1,20 @@
-//! The schedule of backups.
-//!
-//! Owns: which time is due.
-//! Deliberately does not know: what is made of a time that is due.
+//! Determines when a scheduled backup is due.
 
 use jiff::{Timestamp, tz::TimeZone};
 
 use crate::observe::Backups;
 pub use crate::schedule::Schedule;
 
-/// A backup that the schedule asks for.
+/// A scheduled backup that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// Its name: two operators would make the same one.
+    /// Name of the EtcdBackup. It is deterministic, so two operators cannot create duplicates.
     pub name: String,
-    /// The time that it stands for.
+    /// The schedule time that the backup is for.
     pub time: Timestamp,
 }
 
-/// The backup that is due, if one is. However many times were missed, one makes up for them all.
+/// Returns the scheduled backup that is due, if any. One backup makes up for any number of missed schedule times.
 #[must_use]
 pub fn due(cluster: &str, backups: &Backups, now: Timestamp) -> Option<Due> {
     let schedule: Schedule = backups.options.schedule.as_ref()?.parse().ok()?;

@@ -1,8 +1,6 @@
-//! Telling people: one log line and one event for each thing that was done or has changed.
+//! Emits a log line and a Kubernetes event for each completed action and each state change of a cluster.
 //!
-//! Owns: log lines and events about clusters.
-//! Always holds: only what is new is told. An event that is lost does not hold up the work.
-//! Deliberately does not know: what is worth telling; it is handed that.
+//! Callers pass only what is new. A failure to publish an event never blocks the reconcile.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
@@ -18,7 +16,7 @@ use crate::{
 
 const PUBLISH_ATTEMPTS: usize = 5;
 
-/// An action that was done.
+/// Logs a completed action and publishes an event for it.
 pub(super) async fn done(
     context: &Context,
     cluster: &EtcdCluster,
@@ -39,7 +37,7 @@ pub(super) async fn done(
     publish(context, cluster, EventType::Normal, reason, note, pod).await;
 }
 
-/// A fault that has begun or is over.
+/// Logs and publishes each transition: as a warning for a fault, and as a normal event otherwise.
 pub(super) async fn changes(
     context: &Context,
     cluster: &EtcdCluster,
@@ -62,7 +60,7 @@ pub(super) async fn changes(
     }
 }
 
-/// A cluster that somebody else looks after. Not even its status is written.
+/// Warns that another operator manages the cluster. This operator does not write its status.
 pub(super) async fn left_alone(context: &Context, cluster: &EtcdCluster, why: String) {
     let (namespace, name) =
         (cluster.metadata.namespace.as_deref(), cluster.metadata.name.as_deref());
@@ -70,7 +68,7 @@ pub(super) async fn left_alone(context: &Context, cluster: &EtcdCluster, why: St
     publish(context, cluster, EventType::Warning, "ManagedByOtherOperator", why, None).await;
 }
 
-/// Fields of `spec.podTemplate` that are called like those of a pod.
+/// Pod spec fields that exist under the same name directly in `spec.podTemplate`.
 const IN_TEMPLATE: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
@@ -81,8 +79,8 @@ const IN_TEMPLATE: [&str; 7] = [
     "topologySpreadConstraints",
 ];
 
-/// Fields that somebody had added to the pod template of the StatefulSet, and that were taken out. Each has an event of
-/// its own, which names it.
+/// Warns about manually added fields that the operator removed from the StatefulSet's pod template, with one event for
+/// each field.
 pub(super) async fn taken_out(context: &Context, cluster: &EtcdCluster, fields: &[String]) {
     let about = cluster.object_ref(&());
     for field in fields {
@@ -105,17 +103,18 @@ pub(super) async fn taken_out(context: &Context, cluster: &EtcdCluster, fields: 
 fn words_for_taken_out(field: &str) -> String {
     let top = field.split('.').next().unwrap_or_default();
     let place = if IN_TEMPLATE.contains(&top) {
-        format!("say it in spec.podTemplate.{top} of the EtcdCluster")
+        format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
-        "spec.podTemplate of the EtcdCluster has no place for it".to_owned()
+        "spec.podTemplate of the EtcdCluster has no such top-level field".to_owned()
     };
     format!(
-        "removed {field} from the pod template of the StatefulSet, which follows the EtcdCluster: {place}"
+        "removed {field} from the StatefulSet's pod template, which the operator generates from \
+         the EtcdCluster: {place}"
     )
 }
 
-/// The recorder takes events that differ only in their note for the same one, and counts up its
-/// first; so an event about a member names its pod.
+/// Returns a reference to a member's pod. The recorder merges events that differ only in their note, so an event about
+/// a member must also reference its pod.
 fn pod(identity: &Identity, member: &str) -> ObjectReference {
     ObjectReference {
         api_version: Some("v1".to_owned()),
@@ -126,10 +125,10 @@ fn pod(identity: &Identity, member: &str) -> ObjectReference {
     }
 }
 
-/// Kubernetes refuses events whose note is longer than this many bytes (`NoteLengthLimit`).
+/// The maximum length of an event's note in bytes (`NoteLengthLimit` in Kubernetes).
 const LONGEST_NOTE: usize = 1024;
 
-/// As much of a note as an event may have; the conditions have all of it.
+/// Truncates `note` to the length that an event allows. The conditions carry the full text.
 fn shortened(mut note: String) -> String {
     if note.len() > LONGEST_NOTE {
         let longest = LONGEST_NOTE - '\u{2026}'.len_utf8();
@@ -140,7 +139,7 @@ fn shortened(mut note: String) -> String {
     note
 }
 
-/// An event about a cluster, and about another object if it has to do with one.
+/// Publishes an event about a cluster, optionally with a related object.
 async fn publish(
     context: &Context,
     cluster: &EtcdCluster,
@@ -175,9 +174,11 @@ mod tests {
     #[test]
     fn who_patched_a_pod_template_is_told_where_it_belongs() {
         let words = words_for_taken_out("nodeSelector.disk");
-        assert!(words.contains("say it in spec.podTemplate.nodeSelector"));
+        assert!(words.contains("set it in spec.podTemplate.nodeSelector"));
         let words = words_for_taken_out("hostAliases");
-        assert!(words.contains("removed hostAliases") && words.contains("has no place for it"));
+        assert!(
+            words.contains("removed hostAliases") && words.contains("has no such top-level field")
+        );
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! EtcdBackups: one reconcile of each whenever it, or a pod of it, has changed.
+//! The EtcdBackup controller. Reconciles a backup whenever it or one of its pods changes, and carries out the step from
+//! [`next_backup_step`](crate::backup::next_backup_step).
 //!
-//! Owns: reading and writing for [`backup::next`](crate::backup::next), which decides.
-//! Always holds: the pod is made first, then the status counts it; if the operator dies in between, the next one
-//! finds the pod by its name. Of a cluster, one backup is made at a time.
+//! Invariants: a pod is created before the status counts it; after a crash in between, the operator finds the pod by
+//! name. Each cluster has one backup running at a time.
 
 mod arguments;
 mod history;
@@ -70,13 +70,14 @@ pub(super) struct Context {
     pub(super) priority: priority::Priority,
 }
 
-/// Whose pod was made last for each cluster, by namespace and name, for as long as the cache may not show it.
+/// For each cluster (namespace and name): the backup whose pod was created last, and when. Covers the time until the
+/// cache shows that pod.
 pub(super) type Turns = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
-/// A cache that lags shows a pod by then.
+/// The maximum time that the pod cache is expected to take to show a new pod.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
 
-/// Why a backup was not looked after. It is tried again.
+/// A retryable error in the reconcile of an EtcdBackup.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failed {
     #[error(transparent)]
@@ -86,24 +87,24 @@ pub(super) enum Failed {
 }
 
 impl Failed {
-    /// Why Kubernetes will not take a pod, however often it is asked.
+    /// Returns a message for the user if the API server rejected the pod and retrying cannot help.
     fn refusal(&self) -> Option<String> {
         let Self::Kubernetes(_, error) = self else {
             return None;
         };
-        // A webhook that is away refuses everything until somebody brings it back.
+        // An unavailable admission webhook rejects every request until it is restored.
         let kube::Error::Api(answer) = error else { return None };
         let is_refused = refusal_of(error).is_some() || answer.message.contains(WEBHOOK_AWAY);
-        is_refused.then(|| format!("Kubernetes refuses its pod: {}", answer.message))
+        is_refused.then(|| format!("Kubernetes rejected the backup pod: {}", answer.message))
     }
 }
 
-/// How the API server tells of a webhook that does not answer.
+/// Text in the API server's error when an admission webhook is unreachable.
 const WEBHOOK_AWAY: &str = "failed calling webhook";
 
-/// After a failure.
+/// Requeue delay after an error, or while a cache is stale.
 const AGAIN: Duration = Duration::from_secs(5);
-/// After a decision about a state that was out of date.
+/// Requeue delay after a status write fails with a conflict.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 pub(super) async fn run<F>(watches: BackupWatches, context: Context, shutdown: Shared<F>)
@@ -123,7 +124,7 @@ where
         .await;
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "the controller hands it over like this")]
+#[expect(clippy::needless_pass_by_value, reason = "the controller requires this signature")]
 fn on_error(backup: Arc<EtcdBackup>, failed: &Failed, _: Arc<Context>) -> Requeue {
     let (namespace, backup, error) = (backup.namespace(), backup.name_any(), chain(failed));
     warn!(namespace, backup, error, "failed to reconcile EtcdBackup, retrying");
@@ -158,7 +159,7 @@ async fn reconcile(backup: Arc<EtcdBackup>, context: Arc<Context>) -> Result<Req
     if let (Some(attempt), Some(goes_by)) = (&step.start, &goes_by) {
         let is_missing = pod.is_none() && attempt.number > 1;
         if let Err(other) = context.take_turn(&backup) {
-            let why = format!("it is the turn of EtcdBackup {other}");
+            let why = format!("waiting for EtcdBackup {other} to finish");
             step = backup::held_up(&seen, why, false, now);
         } else if !context.is_latest(&backup).await?
             || (is_missing && context.is_there(&backup, attempt.number - 1).await?)
@@ -197,8 +198,8 @@ impl Context {
         Api::namespaced(self.backend.kube.clone(), namespace)
     }
 
-    /// Whether the API server knows the backup as the cache does. One that lags may show a backup that is made
-    /// already as one that has lost its pod.
+    /// Whether the cached backup has the API server's current `resourceVersion`. In a stale cache, a completed backup
+    /// can look like one that lost its pod.
     async fn is_latest(&self, backup: &EtcdBackup) -> Result<bool, Failed> {
         let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
         let live = backups.get_opt(&backup.name_any()).await;
@@ -206,7 +207,8 @@ impl Context {
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
-    /// Reads a failed backup before an upgrade from the API server, because the cache drops the cluster ID of ended backups.
+    /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads it from the API server, because the cache
+    /// drops the cluster ID of finished backups.
     async fn is_superseded(&self, seen: &Seen<'_>) -> Result<bool, Failed> {
         let cached = seen.backup;
         let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
@@ -219,8 +221,8 @@ impl Context {
         Ok(live.is_some_and(|it| backup::is_superseded(&Seen { backup: &it, ..*seen })))
     }
 
-    /// ID of the etcd cluster that there is. A cache that lags may have that of before a restore, so the API server is asked
-    /// where it is not the one that was noted down.
+    /// Returns the current etcd cluster ID. If the cached ID differs from the one in the backup's status, it may
+    /// predate a restore, so the API server is queried.
     async fn cluster_id(
         &self,
         backup: &EtcdBackup,
@@ -238,8 +240,8 @@ impl Context {
         Ok(live.as_ref().and_then(id))
     }
 
-    /// A pod may be made for this backup, unless one works for another backup of the same cluster: then its name. Whoever
-    /// wants to go back does not wait for others.
+    /// Claims the cluster's single backup slot, or fails with the name of the backup that holds it. A pre-restore
+    /// backup never waits.
     fn take_turn(&self, backup: &EtcdBackup) -> Result<(), String> {
         if backup.annotations().contains_key(BEFORE_RESTORE) {
             return Ok(());
@@ -277,8 +279,8 @@ impl Context {
         turns.retain(|key, (name, _)| *key != of || *name != own);
     }
 
-    /// Whether there is a pod of this attempt that the cache does not show. Taken for lost, it would be followed by
-    /// another one at once, and that by the next.
+    /// Whether the API server has a pod for `attempt` that the cache does not show yet. Treating it as lost would start
+    /// one attempt after another.
     async fn is_there(&self, backup: &EtcdBackup, attempt: u32) -> Result<bool, Failed> {
         let pods: Api<Pod> = self.api(&backup.namespace().unwrap_or_default());
         let name = backup_pod_name(&backup.name_any(), attempt);
@@ -288,7 +290,7 @@ impl Context {
         Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
     }
 
-    /// The pod of the last attempt that the status counts.
+    /// Returns the pod of the last attempt that the status records.
     fn pod_of(
         &self,
         backup: &EtcdBackup,
@@ -304,7 +306,7 @@ impl Context {
         own.map(|pod| history::view(&pod, cluster))
     }
 
-    /// Pods of attempts before the last one: what they had to say stands in the status.
+    /// Returns the pods of all attempts before the last. Their results are already in the status.
     fn earlier_pods(&self, backup: &EtcdBackup, attempts: u32) -> Vec<AgentPod> {
         let last = pod_names(backup, attempts);
         let uid = backup.uid().unwrap_or_default();
@@ -364,7 +366,8 @@ impl Context {
         Ok(())
     }
 
-    /// Arguments by which the backup stays that a drill proves. The cache may not show a drill that has just begun.
+    /// Returns the agent arguments that protect a running drill's backup from pruning. Queries the API server, because
+    /// the cache may not show a new drill.
     async fn spare(
         &self,
         cluster: &EtcdCluster,
@@ -375,19 +378,19 @@ impl Context {
         }
         let clusters: Api<EtcdCluster> = self.api(&identity.namespace);
         let drill = clusters.get_opt(&identity.drill()).await;
-        let drill = drill.map_err(failed_to("look for a drill"))?;
+        let drill = drill.map_err(failed_to("read the restore drill's EtcdCluster"))?;
         let drill = drill.and_then(|it| DrillCluster::of(&it, identity));
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
 
-    /// Notes at the object when the backup was asked for, as it is now. The role of an earlier release does not allow it,
-    /// and then copies are told by other signs.
+    /// Records the backup's request time in an annotation, so that copies of the object can be recognized. Does nothing
+    /// if the ClusterRole of an earlier release forbids the patch.
     async fn note_time(
         &self,
         backup: Arc<EtcdBackup>,
         status: &EtcdBackupStatus,
     ) -> Result<Arc<EtcdBackup>, Failed> {
-        // One that was found in the store is of earlier.
+        // A backup that was found in the store predates this object.
         let found = status.completed.as_ref().map(|it| it.0);
         let time = backup.asked_at().into_iter().chain(found).min();
         let Some(time) = time.filter(|_| !backup.annotations().contains_key(ASKED_AT)) else {
@@ -403,18 +406,18 @@ impl Context {
         match backups.patch(&backup.name_any(), &params, &patch).await {
             Ok(noted) => Ok(Arc::new(noted)),
             Err(kube::Error::Api(answer)) if [403, 404].contains(&answer.code) => Ok(backup),
-            Err(error) => Err(failed_to("note down the time of the backup")(error)),
+            Err(error) => Err(failed_to("record the time of the backup")(error)),
         }
     }
 
-    /// Writes the status in place of the one that it follows from; false if that is not the latest one. The end of a
-    /// backup is written once: an operator that began with an old copy of it would undo that.
+    /// Writes the status with a `resourceVersion` precondition, and returns `false` on a conflict. This keeps an
+    /// operator with a stale copy from overwriting a final phase.
     async fn write(&self, backup: &EtcdBackup, status: &EtcdBackupStatus) -> Result<bool, Failed> {
         let seen = json!({"uid": backup.uid(), "resourceVersion": backup.resource_version()});
         let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
         match write_status(&backups, &backup.name_any(), seen, status).await {
             Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
-            // The CRD is one of an earlier release: a backup is worth more than these fields.
+            // The installed CRD is older and lacks these fields. Omit them rather than fail the backup.
             Err(kube::Error::Api(answer))
                 if answer.message.contains(UNKNOWN_FIELD) && status.reason.is_some() =>
             {
@@ -431,7 +434,8 @@ impl Context {
         }
     }
 
-    /// Runs before the final phase is written, so that it is repeated if the operator crashes in between.
+    /// Cleans up after a finished backup. Runs before the final phase is written, so that it is repeated if the
+    /// operator crashes in between.
     async fn finish(
         &self,
         backup: Arc<EtcdBackup>,
@@ -445,8 +449,8 @@ impl Context {
         }
     }
 
-    /// Deletes EtcdBackups of the same schedule that stand for nothing any more: what they made is gone from the
-    /// store, or they have failed and a later one has come to its end.
+    /// Deletes the cluster's obsolete scheduled EtcdBackups: those pruned from the store, and failed ones older than
+    /// `backup`.
     async fn tidy(&self, backup: &EtcdBackup, pruned: &[String]) -> Result<(), Failed> {
         let namespace = backup.namespace().unwrap_or_default();
         let is_sibling = |other: &EtcdBackup| {
@@ -456,7 +460,7 @@ impl Context {
         };
         let stands_for_nothing = |other: &EtcdBackup| {
             let phase = other.status.as_ref().map(|it| it.phase);
-            // A copy that was not found here tells where its data may be.
+            // Keep a failed copy: it records where its data may be.
             let is_copy = || {
                 let cluster = ObjectRef::new(&other.spec.cluster_ref.name).within(&namespace);
                 let cluster = self.clusters.get(&cluster);
@@ -487,7 +491,7 @@ impl Context {
     }
 }
 
-/// What the pod of an attempt may be called: an earlier build may have made it.
+/// Returns the possible names of an attempt's pod: the current format, and that of earlier builds.
 fn pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
     let name = backup.name_any();
     [backup_pod_name(&name, attempt), earlier_backup_pod_name(&name, attempt)]
@@ -503,7 +507,7 @@ fn failed_to(what: &'static str) -> impl FnOnce(kube::Error) -> Failed {
     move |error| Failed::Kubernetes(what, error)
 }
 
-/// Whether every member of a cluster is reached over TLS.
+/// Whether the cluster's client endpoints use TLS.
 fn serves_tls(cluster: &EtcdCluster) -> bool {
     let endpoints = cluster.status.iter().flat_map(|it| &it.endpoints);
     endpoints.into_iter().any(|url| url.starts_with("https://"))

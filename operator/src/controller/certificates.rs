@@ -1,8 +1,8 @@
-//! The certificates of a cluster, as Kubernetes keeps them.
+//! Reconciles the Secrets and ConfigMaps that hold a cluster's certificates. [`InUse`] decides the order of rotation
+//! steps.
 //!
-//! Owns: what is used from now on, by what there is, what the user brings and what members have.
-//! Always holds: what a user brings is checked before any member sees it, and what is in use stays until then.
-//! Deliberately does not know: what comes next; see [`InUse`].
+//! Invariants: a user-provided certificate is validated before any member sees it, and the current one stays in use
+//! until then.
 
 mod issued;
 mod missing;
@@ -47,10 +47,11 @@ static WHILE_SWITCHING_OFF: Tls = Tls {
     kept: None,
 };
 
-/// Looks after the certificates of a cluster that has TLS, or is to have it.
+/// Reconciles the certificates of a cluster that uses TLS or is switching to it.
 ///
 /// # Errors
-/// When Kubernetes does not answer, or somebody else has changed them meanwhile.
+///
+/// Fails if an API request fails, or if an object was modified concurrently.
 pub(super) async fn look_after(
     cluster: &EtcdCluster,
     context: &Context,
@@ -89,7 +90,7 @@ async fn known_or_new(
     let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
     let domain = &desired.identity.domain;
     (SpecVersion::of(cluster), domain, &accepted, uids).hash(&mut hasher);
-    // Another operator may have gone on with the certificates.
+    // Another operator instance may have advanced the rotation.
     context.stores.accepted(&desired.identity).hash(&mut hasher);
     let picture = hasher.finish();
     if let Some(known) = context.memory.certificates(cluster, picture)
@@ -129,14 +130,14 @@ async fn known_or_new(
     Ok(found)
 }
 
-/// Why there is nothing to go by.
+/// An error that keeps the operator from determining a cluster's certificates.
 enum Trouble {
     Retry(kube::Error),
-    /// Another one is there than was seen.
+    /// The named object changed since it was read.
     Changed(String),
-    /// The user has to do something.
+    /// A problem that the user must fix.
     Refused(String),
-    /// Somebody is about to do it.
+    /// cert-manager is about to issue the certificate.
     Awaited(String),
 }
 
@@ -144,7 +145,8 @@ impl From<kube::Error> for Trouble {
     fn from(error: kube::Error) -> Self {
         match &error {
             kube::Error::Api(answer) if answer.code == 403 => Self::Refused(format!(
-                "the operator may not do what certificates need ({}): apply the ClusterRole of this release",
+                "the operator lacks permission to manage certificates ({}): apply the \
+                 ClusterRole of this release",
                 answer.message
             )),
             _ => Self::Retry(error),
@@ -158,30 +160,30 @@ impl From<TlsFailed> for Trouble {
     }
 }
 
-/// What somebody else has signed for the members.
+/// The state of the server certificate from an external CA, provided by the user or by cert-manager.
 #[derive(Default)]
 struct External {
     own: Option<ExternalCertificate>,
-    /// Why it is not what is wanted.
+    /// The reason why the requested certificate is not in use.
     trouble: Option<String>,
-    /// Whether that will be there soon.
+    /// Whether cert-manager is expected to issue the certificate soon.
     is_awaited: bool,
 }
 
 struct Look<'a> {
     context: &'a Context,
     desired: &'a Desired,
-    /// Who gets a certificate of his own.
+    /// The EtcdUsers, each of which gets its own client certificate.
     users: &'a [Arc<EtcdUser>],
-    /// Lists of authorities with which members have started that have certificates.
+    /// Names of the trusted-CA ConfigMaps that the running members started with.
     accepted: &'a BTreeSet<String>,
-    /// Whether clients may come with what the issuer of the members' certificate has signed, if somebody has said.
+    /// The value of `spec.tls.trustIssuerForClients`.
     trusts_issuer: Option<bool>,
 }
 
 impl Look<'_> {
-    /// The certificate for the members that somebody else has signed, if one is wanted. What is in use stays in use
-    /// until there is another one.
+    /// Returns the externally signed server certificate, if the spec requests one. The current certificate stays in use
+    /// until a valid replacement exists.
     async fn brought(
         &self,
         tls: &Tls,
@@ -206,7 +208,7 @@ impl Look<'_> {
         Ok(External { own, trouble, is_awaited })
     }
 
-    /// What is in use, of a cluster that is to be left as it is.
+    /// Returns the certificates of a paused cluster without changing anything.
     async fn as_it_is(&self) -> Result<(Certificates, bool), Trouble> {
         let name = self.desired.identity.tls_secret();
         let kept = self.ours::<Secret>(&name).await?;
@@ -217,7 +219,7 @@ impl Look<'_> {
         Ok((self.certificates(&in_use, None, BTreeSet::new())?, false))
     }
 
-    /// What is to be used, and whether it will stay like that.
+    /// Advances the certificates by one rotation step. Returns them, and whether no further step is pending.
     async fn look(&self) -> Result<(Certificates, bool), Trouble> {
         let identity = &self.desired.identity;
         let kept = self.ours::<Secret>(&identity.tls_secret()).await?;
@@ -232,7 +234,7 @@ impl Look<'_> {
         let (own, trouble, is_awaited) = (brought.own, brought.trouble, brought.is_awaited);
         let others = match (self.trusts_issuer, &before) {
             (Some(true), _) => Others::Accepted,
-            // Nobody is locked out who has always come like this.
+            // If the field is unset, keep accepting the clients that are already accepted.
             (None, Some(before)) => before.others(&signers),
             (Some(false), _) | (None, None) => Others::Refused,
         };
@@ -253,7 +255,7 @@ impl Look<'_> {
         if let Some(before) = before.as_ref().filter(|before| **before != next)
             && self.offer(before, &signers).await?.is_news
         {
-            // The operator had died in between, and clients hear of the last change only now.
+            // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
             next = InUse { changed: wanted.now, gateway: next.gateway, ..before.clone() };
         }
         let settled = before.as_ref() == Some(&next) && wanted.members_know && trouble.is_none();
@@ -280,7 +282,8 @@ impl Look<'_> {
         Ok((certificates, settled))
     }
 
-    /// The certificates stay as they are. Members that started before the Secret was replaced still need a restart.
+    /// Keeps the certificates unchanged while TLS is being disabled. Members that started before the Secret was
+    /// replaced still need a restart.
     async fn while_switching_off(&self, in_use: &InUse) -> Result<(Certificates, bool), Trouble> {
         self.offer_to_members(in_use).await?;
         let useless = self.useless(in_use).await?;
@@ -312,7 +315,7 @@ impl Look<'_> {
         })
     }
 
-    /// What users should know of certificates that are fine as far as they go.
+    /// Returns advice for the user about certificates that are valid but may need attention.
     fn note(
         &self,
         tls: &Tls,
@@ -324,7 +327,9 @@ impl Look<'_> {
             let date = signers.clients.better_from()?.strftime("%F");
             let secret = self.desired.identity.authority_secret();
             return Some(format!(
-                "many Java clients do not know the kind of key of the authority that has signed it, which is replaced on {date}, or at once if you delete Secret {secret}: then applications are refused that do not read their Secret again"
+                "many Java clients do not support the key type of the cluster's CA. The CA will \
+                 be replaced on {date}, or immediately if you delete Secret {secret}; \
+                 applications that do not reload their Secret are then rejected"
             ));
         };
         if !tls.client_certificates || self.trusts_issuer.is_some() {
@@ -334,11 +339,14 @@ impl Look<'_> {
         let signer = own.signer().unwrap_or_default();
         Some(if are_let_in {
             format!(
-                "whoever has a certificate by {signer} may come as a client, as always in this cluster: say with spec.tls.trustIssuerForClients whether that is wanted"
+                "any certificate signed by {signer} is accepted as a client certificate; set \
+                 spec.tls.trustIssuerForClients to true to keep this, or to false to stop it"
             )
         } else {
             format!(
-                "clients with a certificate by {signer} are refused, also where an earlier cluster of this name has let them in: say with spec.tls.trustIssuerForClients whether that is wanted"
+                "client certificates signed by {signer} are rejected, even if an earlier \
+                 cluster of this name accepted them; set spec.tls.trustIssuerForClients to true \
+                 to accept them, or to false to keep rejecting them"
             )
         })
     }
@@ -354,7 +362,7 @@ impl Look<'_> {
         lists.all(|name| *name == current)
     }
 
-    /// Lists with which members have started that have nobody in common with the one of now.
+    /// Returns the trusted-CA ConfigMaps of running members that are missing or share no CA with the current one.
     async fn useless(&self, in_use: &InUse) -> Result<BTreeSet<String>, Trouble> {
         let mut useless = BTreeSet::new();
         for name in self.accepted {
@@ -382,7 +390,7 @@ impl Look<'_> {
         self.context.backend.clock.now()
     }
 
-    /// Who signs for the cluster. Whoever deletes their Secret gets others.
+    /// Loads the cluster's CAs, rotating them when due. Creates new ones if their Secret is missing.
     async fn signers(&self) -> Result<Signers, Trouble> {
         let (identity, now) = (&self.desired.identity, self.now());
         let kept = self.ours::<Secret>(&identity.authority_secret()).await?;
@@ -400,7 +408,7 @@ impl Look<'_> {
         })
     }
 
-    /// What the user brings, or why that cannot be used.
+    /// Reads and validates the certificate in a user-provided Secret. The inner error says why it is unusable.
     async fn own(&self, name: &str) -> Result<Result<ExternalCertificate, String>, Trouble> {
         let Some(secret) = self.api::<Secret>().get_opt(name).await? else {
             return Ok(Err(format!("Secret {name} is not there")));
@@ -416,10 +424,11 @@ impl Look<'_> {
     }
 }
 
-/// The certificates that a cluster has already, for one who only looks; None where they are yet to be made.
+/// Reads a cluster's current certificates without changing anything. Returns `None` if they do not exist yet.
 ///
 /// # Errors
-/// When Kubernetes does not tell.
+///
+/// Fails if the Secret cannot be read.
 pub(crate) async fn in_force(
     kube: &kube::Client,
     identity: &Identity,

@@ -1,9 +1,7 @@
-//! One look at a cluster.
+//! Observes a cluster, producing the snapshot from which a reconcile round is planned.
 //!
-//! Owns: the picture on which a round is planned, and seeing that there is none yet.
-//! Always holds: what members say counts before what was known of them. Two writes that cannot wait for a plan are made
-//! here: whose volumes are, and what has the StatefulSet make missing pods.
-//! Deliberately does not know: what follows from it; that is the planner's.
+//! Members' responses take precedence over recorded state. Two writes that cannot wait for a plan happen here: updating
+//! the owner references of PVCs, and prompting the StatefulSet controller to create missing pods.
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
@@ -23,8 +21,8 @@ use crate::{
     resources::{follow_pod::made_from, stateful_set::RENDERING},
 };
 
-/// What Kubernetes refuses to have written before anything was looked at is told, and holds up nothing else: a rule for
-/// volumes may be made later than they are, and a webhook may be away.
+/// Records in `observed` that the API server rejected a write, and returns whether it did. Such a rejection is reported
+/// but does not block the reconcile: an admission policy may be newer than the PVCs, or a webhook may be down.
 fn is_refusal(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
     let objection = written.as_ref().err().and_then(WriteFailed::objection);
     let is_refused = objection.is_some();
@@ -32,7 +30,7 @@ fn is_refusal(observed: &mut Observed, written: &Result<(), WriteFailed>) -> boo
     is_refused
 }
 
-/// What a round has seen.
+/// The state that one reconcile round observed, and when the observation started.
 pub(super) struct Look {
     pub(super) observed: Observed,
     pub(super) live: LiveObjects,
@@ -40,7 +38,8 @@ pub(super) struct Look {
 }
 
 impl Reconcile<'_> {
-    /// Kubernetes beyond the caches, then every member. Breaks off where what was seen is no picture to plan on.
+    /// Observes Kubernetes and then every member. Returns `Break` if the result is unfit for planning and the round
+    /// must restart.
     pub(super) async fn look(
         &mut self,
         mut objects: Objects,
@@ -62,8 +61,9 @@ impl Reconcile<'_> {
         let is_compacting = context.memory.is_compacting(self.cluster, &observed.databases);
         let mut observed = Observed { is_compacting, ..observed };
         if let Some(host) = observed.others.host.as_mut().filter(|_| context.old_crd.is_known()) {
-            // Nobody could note down where its members are.
-            let why = "the CustomResourceDefinition etcdclusters.etcd.etcd.io is that of an earlier release: apply the one of this release first";
+            // The older CRD has no field in which to record the external members' endpoints.
+            let why = "the CustomResourceDefinition etcdclusters.etcd.etcd.io is from an earlier \
+                 release: apply this release's CRD first";
             host.found = Err(why.to_owned());
         }
         let now = context.backend.clock.now();
@@ -83,13 +83,14 @@ impl Reconcile<'_> {
         Ok(ControlFlow::Continue(Look { observed, live, began }))
     }
 
-    /// Which volumes are deleted with the cluster is put right before anything that takes its time.
+    /// Observes the Kubernetes state that the caches lack. First updates the PVCs' owner references for the retention
+    /// policy, before any slow step.
     async fn look_around(&self, objects: &mut Objects) -> Result<(), ReconcileFailed> {
         if self.desired.deleting {
             return Ok(());
         }
         let (context, executor) = (self.context, self.executor());
-        // Whoever says it may delete the cluster in the next moment.
+        // Apply `Retain` even while paused: the user may delete the cluster right after setting it.
         let keeps = self.desired.retention == RetentionPolicy::Retain;
         let is_left_alone = self.desired.paused;
         objects.observed.refused_write = context.memory.refused_lately(self.cluster);
@@ -128,8 +129,8 @@ impl Reconcile<'_> {
         Ok(())
     }
 
-    /// Whether members are outdated only since this release makes pods in another way, and other clusters
-    /// come first.
+    /// Returns the reason why this cluster's rollout must wait for other clusters. Applies only when an operator
+    /// upgrade alone has made its pods outdated.
     fn waits_for_others(&self, observed: &Observed) -> Option<String> {
         let memory = &self.context.memory;
         let pods = observed.pods.values();
@@ -149,7 +150,7 @@ impl Reconcile<'_> {
         memory.turns_ahead(self.cluster, count, edited)
     }
 
-    /// Whether a member that was ready does not answer, or cannot be asked.
+    /// Whether a member that the status lists as healthy no longer responds.
     fn is_worse(&self, observed: &Observed) -> bool {
         let answer = observed.reports.iter().filter(|(_, it)| it.is_ok());
         let answer = answer.map(|(ordinal, _)| self.desired.identity.member(*ordinal));

@@ -1,7 +1,7 @@
-//! How members are set up, as they say themselves.
+//! Detects that the members' actual setup (DNS domain, peer TLS, etcd release) differs from the one that the reconcile
+//! assumed.
 //!
-//! Owns: seeing that it is another way than the one by which they were looked at.
-//! Always holds: it is told by the members, not by the spec.
+//! The setup is derived from the members, not from the spec.
 
 use jiff::Timestamp;
 
@@ -18,7 +18,7 @@ use crate::{
     validate::{Desired, MemberSetup},
 };
 
-/// The setup to go by from now on, where it is another one.
+/// Returns the updated member setup if the observation shows that `known` is out of date.
 pub(crate) fn other_setup(
     known: &MemberSetup,
     desired: &Desired,
@@ -41,8 +41,8 @@ pub(crate) fn other_setup(
     })
 }
 
-/// The domain of the members' names and how they reach each other: members of another name would be taken for
-/// strangers, and whoever joins has to know the URLs that there are.
+/// Returns the members' DNS domain and peer TLS mode if they differ from `desired`. With the wrong domain, members
+/// would be mistaken for external ones, and a joining member needs the actual peer URLs.
 fn other_addresses<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
@@ -56,7 +56,7 @@ fn other_addresses<'a>(
             let urls = members.iter().flat_map(|member| &member.peer_urls);
             identity.domain_of_members(urls).map(|domain| (domain, peers))
         }
-        // Files are written before the first member starts.
+        // Configuration files are written before the first member starts.
         _ => differs.then_some((identity.domain.as_str(), peers)),
     }
 }

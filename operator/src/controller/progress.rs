@@ -1,7 +1,4 @@
-//! What a reconcile knows of its cluster.
-//!
-//! Owns: what is kept from one round to the next, and what is made anew in each.
-//! Deliberately does not know: what is done with it.
+//! The state of one reconcile: the part that lasts across rounds, and the part that each round rebuilds.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,31 +14,31 @@ use crate::{
     validate::{Desired, MemberSetup},
 };
 
-/// Pods change step by step, and several at once: what is only put in other words waits for as long.
+/// Minimum interval between status writes that change only message text. Debounces bursts of pod updates.
 pub(super) const STATUS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What comes after a round.
+/// Specifies when the next reconcile round runs.
 pub(super) enum Again {
     Now,
     AfterElection,
     In(Duration),
 }
 
-/// What one reconcile has learned of a cluster so far, where the caches may be behind.
+/// State that a reconcile keeps across its rounds, because the caches may lag.
 pub(super) struct Progress {
-    /// How its members are set up.
+    /// The members' current setup, such as DNS domain and peer TLS.
     pub(super) setup: MemberSetup,
-    /// Its certificates, once they were looked after.
+    /// The cluster's certificates, once they have been reconciled.
     pub(super) certificates: Option<Arc<Certificates>>,
-    /// The status as it stands in Kubernetes.
+    /// The status as last stored in Kubernetes.
     pub(super) written: EtcdClusterStatus,
-    /// The pods for the next look, where the caches turned out to be behind.
+    /// Pods read from the API server, for the next round to use if the cache was stale.
     pub(super) pods: Option<BTreeMap<u32, PodView>>,
     /// The last action of this reconcile.
     pub(super) done: Option<Action>,
-    /// Since when no majority has answered, looks of this reconcile only.
+    /// The time since which this reconcile has had no response from a quorum.
     pub(super) silent_since: Option<Instant>,
-    /// Whether the status has other words by now than those that are written.
+    /// Whether a status write that changes only message text has been deferred.
     pub(super) status_is_due: bool,
 }
 
@@ -59,23 +56,22 @@ impl Progress {
     }
 }
 
-/// A cluster in one round.
+/// The inputs and state of one reconcile round for a cluster.
 pub(super) struct Reconcile<'a> {
     pub(super) cluster: &'a EtcdCluster,
     pub(super) context: &'a Context,
     pub(super) desired: &'a Desired,
-    /// The way to its members.
+    /// Connections to the cluster's members.
     pub(super) connections: &'a Connections,
-    /// Its certificates.
     pub(super) certificates: &'a Certificates,
-    /// Whether the API server knows the cluster as this reconcile does, once it was asked.
+    /// Whether the reconciled EtcdCluster matches the API server's current version. Set on the first check.
     pub(super) latest: &'a OnceCell<bool>,
-    /// What was learned before this round, and is in it.
+    /// State carried over from earlier rounds, and updated by this one.
     pub(super) progress: &'a mut Progress,
 }
 
 impl<'a> Reconcile<'a> {
-    /// Whether the same was done just before: nothing that can be seen came of it.
+    /// Whether `outcome` repeats the previous action, which means that the action has had no observable effect yet.
     pub(super) fn is_repeated(&self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Done(action) if self.progress.done.as_ref() == Some(action))
     }

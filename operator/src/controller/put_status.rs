@@ -1,9 +1,7 @@
-//! Writing one status.
+//! Writes the status of an EtcdCluster, omitting fields that an older installed CRD lacks.
 //!
-//! Owns: the request, and what is left out where the CRD in the cluster is older than this operator.
-//! Always holds: it is that of exactly this cluster, and never of one that has taken its name since. A cluster that was
-//! deleted meanwhile is no failure.
-//! Deliberately does not know: what the status says, and whether it is the time to write it.
+//! Invariants: the status is never written to another cluster that has since taken the same name. A cluster that has
+//! been deleted is not an error.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -21,37 +19,39 @@ use crate::{
     execute::write_status,
 };
 
-/// Somebody may have installed the new one meanwhile.
+/// Time after which the operator tries the full status again, in case the CRD has been upgraded.
 const TRY_AGAIN: Duration = Duration::from_secs(60);
 
-/// When the API server last refused fields that the CRD in the cluster does not have.
+/// Tracks when the API server last rejected status fields that the installed CRD lacks.
 #[derive(Default)]
 pub(super) struct OldCrd {
-    /// Fields that the first release did not have.
+    /// The last rejection of fields that the first release did not have.
     later_fields: Refused,
-    /// Only the fields about restores and approvals.
+    /// The last rejection of only the restore and approval fields.
     restore_fields: Refused,
 }
 
 impl OldCrd {
-    /// Whether the CRD is that of the first release.
+    /// Whether the installed CRD was recently found to be that of the first release.
     pub(super) fn is_known(&self) -> bool {
         self.later_fields.is_recent()
     }
 
-    /// Notes that the API server has refused `status`, and returns it with fewer fields.
+    /// Records that the API server rejected `status`, and returns it with fewer fields.
     fn reduce(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
         let without_restore = status.clone().without_restore_fields();
         let (refused, reduced) = match status.without_began_again() {
             _ if without_restore != *status => (&self.restore_fields, without_restore),
-            // Only an accident sets this field, and all clusters would lose what their CRD does have.
+            // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster's
+            // status.
             Some(reduced) => return reduced,
             None => (&self.later_fields, status.clone().as_of_first_release()),
         };
         if refused.notice() {
             warn!(
-                "the CRD is older than this operator, which cannot tell all that it knows: install the \
-                 new one with `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+                "the CRD is older than this operator, so some status fields are omitted: \
+                 install the new one with `operator crd | kubectl apply --server-side \
+                 --force-conflicts -f -`"
             );
         }
         reduced
@@ -66,7 +66,7 @@ impl Refused {
         self.lock().is_some_and(|at| at.elapsed() < TRY_AGAIN)
     }
 
-    /// Records a refusal. Returns whether it is the first one.
+    /// Records a rejection, and returns whether it is the first one.
     fn notice(&self) -> bool {
         self.lock().replace(Instant::now()).is_none()
     }
@@ -76,8 +76,8 @@ impl Refused {
     }
 }
 
-/// A status as far as the CRD in the cluster has fields for it. Server-side apply refuses unknown ones
-/// altogether, and nothing would be told any more.
+/// Returns `status` without the fields that the installed CRD lacks. Server-side apply would reject the whole write
+/// because of them.
 pub(super) fn as_known(context: &Context, status: EtcdClusterStatus) -> EtcdClusterStatus {
     match &context.old_crd {
         crd if crd.is_known() => status.as_of_first_release(),
@@ -86,7 +86,7 @@ pub(super) fn as_known(context: &Context, status: EtcdClusterStatus) -> EtcdClus
     }
 }
 
-/// The words of the API server for a field that the schema does not have.
+/// Text in the API server's error for a field that is not in the schema.
 pub(super) const UNKNOWN_FIELD: &str = "field not declared in schema";
 
 pub(super) async fn put_status(
@@ -106,19 +106,19 @@ pub(super) async fn put_status(
     let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
     let live = clusters.get_opt(&cluster.name_any()).await?;
     match live.filter(|live| live.metadata.uid == cluster.metadata.uid) {
-        // Another operator has told what it saw since: this look is the older one.
+        // Another operator has written a newer status, so this observation is stale.
         Some(live) if live.status.clone().unwrap_or_default() != context.memory.status(cluster) => {
             context.memory.hear(&live);
             let message = format!("the status of EtcdCluster {} has changed", cluster.name_any());
             Err(kube::Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()))
         }
-        // Whoever changes it all the time is waited for by the next reconcile.
+        // Retry once. A second conflict is left to the next reconcile.
         Some(live) => put_status_over(context, cluster, status, live.resource_version()).await,
         None => Ok(()),
     }
 }
 
-/// The same, and a conflict where the cluster has another version by now than the one that is named.
+/// Writes the status, failing with a conflict unless the cluster's `resourceVersion` is `version`.
 pub(super) async fn put_status_over(
     context: &Context,
     cluster: &EtcdCluster,

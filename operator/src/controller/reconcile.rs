@@ -1,8 +1,7 @@
-//! One reconcile of one cluster.
+//! Reconciles one cluster by running rounds ([`ReconcileRound::run_round`]) until there is nothing to do immediately.
 //!
-//! Owns: going round after round until nothing is to be done at once.
-//! Always holds: what the user wrote is validated before anything is looked at. Who changes it meanwhile is heard.
-//! Deliberately does not know: what happens in a round; see [`Reconcile::round`].
+//! Invariants: the spec is validated before anything is observed. A spec change ends the reconcile and starts a new
+//! one.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,16 +24,16 @@ use crate::{
     validate::{Followed, Invalid, followed},
 };
 
-/// Changes made in one go before other clusters get their turn.
+/// The maximum number of rounds in one reconcile before it yields to other clusters.
 const ROUNDS: usize = 16;
 
-/// Between two looks at a cluster that may be choosing a leader.
+/// Interval between observations of a cluster that may be electing a leader.
 const ELECTION_LOOK: Duration = Duration::from_millis(200);
 
-/// Between two looks whether cert-manager has signed what a new cluster waits for.
+/// Requeue interval while a new cluster waits for its certificate from cert-manager.
 const SIGNED_SOON: Duration = Duration::from_millis(500);
 
-/// Between two looks at a cluster that another operator looks after.
+/// Requeue interval for a cluster that another operator manages.
 const LEFT_ALONE: Duration = Duration::from_secs(300);
 
 pub(super) async fn run(
@@ -73,7 +72,8 @@ async fn rounds(followed: &Followed<'_>, context: &Context) -> Result<Requeue, R
     Ok(Requeue::requeue(Duration::ZERO))
 }
 
-/// What is wanted follows from what there is, and is made anew each time.
+/// Rebuilds the desired state, which depends on the current objects, and runs one round. Reconciles the certificates
+/// instead if that has not happened yet.
 async fn round(
     followed: &Followed<'_>,
     context: &Context,
@@ -106,7 +106,7 @@ async fn round(
     reconcile.round(objects).await
 }
 
-/// Whether nobody has changed or deleted the cluster since the reconcile began; else another begins.
+/// Whether the cluster still exists and its spec has not changed since the reconcile started.
 fn is_current(cluster: &EtcdCluster, context: &Context) -> bool {
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
     cached.is_some_and(|cached| SpecVersion::of(&cached) == SpecVersion::of(cluster))

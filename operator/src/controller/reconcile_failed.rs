@@ -1,55 +1,52 @@
-//! Why a reconcile ended early.
-//!
-//! Owns: the causes, and what metrics call them.
-//! Always holds: each says what the operator was about.
+//! The error type of a cluster reconcile, and its metric labels.
 
 use crate::{
     execute::WriteFailed, lease_guard::NotLeading, observe::CachesClosed, plan::audit::Finding,
     validate::Invalid,
 };
 
-/// Why a reconcile ended early.
+/// An error that ends a cluster reconcile early.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileFailed {
-    /// Kubernetes did not take a declared object or a deletion.
+    /// Applying or deleting a Kubernetes object failed.
     #[error(transparent)]
     Write(#[from] WriteFailed),
-    /// The cluster cannot begin like that, and says so.
+    /// The spec is invalid. The status reports the reason.
     #[error(transparent)]
     Invalid(#[from] Invalid),
-    /// The operator is stopping.
+    /// The caches are closed because the operator is shutting down.
     #[error("failed to read the caches")]
     Caches(#[from] CachesClosed),
-    /// The plan breaks a rule that no plan may break: a bug of the planner. It is not carried out.
+    /// The plan failed the safety audit, which is a planner bug. The plan is not executed.
     #[error(
         "planner bug: the safety audit rejected the plan: {0}; nothing was done, please report it"
     )]
     Unsound(Finding),
-    /// Another operator may be acting already.
+    /// The Lease was lost, so another operator may already be acting.
     #[error(transparent)]
     NotLeading(#[from] NotLeading),
-    /// Kubernetes did not tell of an object that no cache shows.
-    #[error("failed to look for the objects of the cluster")]
+    /// Reading an uncached object from the API server failed.
+    #[error("failed to read the cluster's objects")]
     Objects(#[source] kube::Error),
-    /// What earlier builds called it when Kubernetes did not take a backup. The status tells that.
-    #[error("failed to look after the backups of the cluster")]
+    /// A backup request failed. Only earlier builds returned this; the status reports such failures.
+    #[error("failed to reconcile the cluster's backups")]
     Backup(#[source] kube::Error),
-    /// Kubernetes did not take a certificate, or did not tell of one.
-    #[error("failed to look after the certificates of the cluster")]
+    /// Reading or writing a certificate object failed.
+    #[error("failed to reconcile the cluster's certificates")]
     Certificates(#[source] kube::Error),
-    /// Kubernetes did not take what an EtcdUser is told, or did not tell of one.
-    #[error("failed to look after the users of the cluster")]
+    /// Reading an EtcdUser or writing its status failed.
+    #[error("failed to reconcile the cluster's users")]
     User(#[source] kube::Error),
-    /// Another operator, or Kubernetes on its way to delete it.
-    #[error("failed to write {0}: it was changed meanwhile")]
+    /// The named object was changed concurrently, by another operator or by garbage collection.
+    #[error("failed to write {0}: it was modified concurrently")]
     ChangedMeanwhile(String),
-    /// Kubernetes did not take the status.
+    /// Writing the cluster's status failed.
     #[error("failed to write the status")]
     Status(#[source] kube::Error),
 }
 
 impl ReconcileFailed {
-    /// A stable word for metrics.
+    /// Returns a stable label value for metrics.
     pub(super) fn class(&self) -> String {
         let mut next: Option<&(dyn std::error::Error + 'static)> = Some(self);
         while let Some(error) = next {

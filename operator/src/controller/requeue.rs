@@ -1,9 +1,7 @@
-//! When a reconcile looks again.
+//! Chooses when the next reconcile round runs: immediately, after a leader election, or after a backoff.
 //!
-//! Owns: the choice between at once, after an election, and after a pause.
-//! Always holds: nothing is waited for by a fixed step of time: pauses grow with the wait, and any change
-//! in Kubernetes ends them.
-//! Deliberately does not know: what is done at the next look.
+//! Invariants: no wait uses a fixed tick. Delays grow with the length of the wait, and any change in Kubernetes ends
+//! them.
 
 use std::time::Duration;
 
@@ -20,11 +18,11 @@ use crate::{
     validate::Desired,
 };
 
-/// Pause after an action that was done twice in a row: nothing that can be seen came of it.
+/// Delay after the same action ran twice in a row without an observable effect.
 const UNSEEN: Duration = Duration::from_millis(250);
 
-/// Time that a majority may take to choose a leader. Clients only wait meanwhile: an election takes
-/// one to two election timeouts of a second, another after a split vote (Raft paper, 9.3).
+/// Time allowed for a leader election, during which clients only wait. An election takes one to two election timeouts
+/// of 1 s, plus another after a split vote (Raft paper, 9.3).
 const ELECTION: Duration = Duration::from_millis(2500);
 
 fn election_timeout(desired: &Desired) -> Duration {
@@ -33,7 +31,7 @@ fn election_timeout(desired: &Desired) -> Duration {
 }
 
 impl Reconcile<'_> {
-    /// When to look again.
+    /// Decides when the next round runs, and records the completed action.
     pub(super) fn next(
         &mut self,
         plan: &Plan,
@@ -70,7 +68,7 @@ impl Reconcile<'_> {
                 context.memory.reset_backoff(self.cluster);
                 return Again::In(longest);
             }
-            // Each look asks with a write, and only the user can change the answer.
+            // Each retry is a write, and only the user can fix the cause.
             (Outcome::NotNow { why: NotNow::VolumeNotGrown(_), .. }, _) => {
                 return Again::In(longest);
             }
@@ -86,8 +84,8 @@ impl Reconcile<'_> {
         Again::In(settled.unwrap_or_default().max(pause))
     }
 
-    /// Whether silence may be that of an election. An outage is known as such [`ELECTION`] later, and never by one
-    /// look alone: an operator that stood still meanwhile has heard nobody either.
+    /// Whether the lack of a quorum may be just a leader election. An outage is reported only after
+    /// [`ELECTION_GRACE_PERIOD`], and never from a single observation: the operator itself may have been paused.
     pub(super) fn may_be_electing(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_confirmed() {
             self.progress.silent_since = None;
@@ -103,11 +101,11 @@ impl Reconcile<'_> {
     }
 }
 
-/// etcd adds nobody before every voter has been connected this long (`isConnectedFullySince` in its
+/// etcd rejects new members until every voter has been connected for this long (`isConnectedFullySince` in its
 /// `server.go`).
 const VOTERS_SETTLE: SignedDuration = SignedDuration::from_secs(5);
 
-/// Time until the youngest voter has run long enough, as far as its pod tells.
+/// Returns the time until the newest voter's pod has been running for `VOTER_SETTLE_PERIOD`.
 fn voters_settle_in(observed: &Observed, now: Timestamp) -> Duration {
     let voters = observed.answering_voters().into_iter();
     let youngest = voters.filter_map(|(pod, _)| pod.started).max();

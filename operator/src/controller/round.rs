@@ -1,8 +1,7 @@
-//! One round of a reconcile.
+//! One round of a reconcile: observe, plan, execute, report.
 //!
-//! Owns: the order observe, plan, execute, report.
-//! Always holds: what was seen is reported, whatever became of the plan. A majority that does not
-//! answer is looked at again before the cluster is called unavailable: it may be choosing a leader.
+//! Invariants: the observed state is reported even if executing the plan fails. A cluster without a quorum is observed
+//! again before it is reported as unavailable, because it may be electing a leader.
 
 use std::{ops::ControlFlow, time::Duration};
 
@@ -22,11 +21,12 @@ use crate::{
     report,
 };
 
-/// Between two attempts to have etcd serve clients without certificates.
+/// Delay between attempts to disable etcd authentication, which must happen before members stop requiring client
+/// certificates.
 const USERS_AGAIN: Duration = Duration::from_secs(1);
 
 impl Reconcile<'_> {
-    /// Observe, plan, execute, report.
+    /// Runs one round (observe, plan, execute, report) and returns when the next one is due.
     pub(super) async fn round(mut self, objects: Objects) -> Result<Again, ReconcileFailed> {
         let (context, desired) = (self.context, self.desired);
         let mut look = match self.look(objects).await? {
@@ -65,8 +65,8 @@ impl Reconcile<'_> {
         Ok(self.next(&plan, done, &look.observed, electing))
     }
 
-    /// What comes before the members: backups, drills and users. `false` where nothing may change before etcd knows its
-    /// users. The audit shares no code with the planner, and what fails it does harm.
+    /// Audits the plan, then reconciles backups, drills and users. Returns `false` if members must not change until
+    /// etcd's auth settings are updated. The audit shares no code with the planner, and a plan that fails it is unsafe.
     async fn prepare(&self, plan: &Plan, observed: &mut Observed) -> Result<bool, ReconcileFailed> {
         if let Some(finding) = audit(self.desired, observed, plan).into_iter().next() {
             let cluster = &self.desired.identity.name;
@@ -80,8 +80,8 @@ impl Reconcile<'_> {
         self.look_after_users(observed).await
     }
 
-    /// Writes the status if it has changed. `false` when this reconcile went by an old one, so that it has to
-    /// look again.
+    /// Writes the status if it has changed. Returns `false` if this round started from a stale status and must be
+    /// repeated.
     async fn report(
         &mut self,
         plan: &Plan,
@@ -122,7 +122,7 @@ impl Reconcile<'_> {
         Ok(true)
     }
 
-    /// Declares and acts.
+    /// Checks the plan's preconditions, applies the Kubernetes objects and performs the plan's action.
     async fn carry_out(&self, plan: &Plan, look: &Look) -> Result<Outcome, ReconcileFailed> {
         if self.desired.paused {
             return Ok(Outcome::Nothing);
@@ -135,18 +135,18 @@ impl Reconcile<'_> {
         }
         if let Some(step) = &plan.seeding {
             match executor.seed(step, observed).await {
-                // A seed pod that is left over must not hold up the members.
+                // A leftover seed pod must not block the members.
                 Err(failed) if observed.status.cluster_id.is_some() => {
-                    warn!(%failed, "seed pod left")
+                    warn!(%failed, "failed to clean up a seed pod")
                 }
                 done => done?,
             }
         }
-        // What Kubernetes refuses may be for the very member that is to leave.
+        // The rejected object may belong to the member that is being removed.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));
         let refused = match executor.declare(plan, observed, &look.live).await {
             Err(failed) if leaves && failed.refusal().is_some() => None,
-            // Members are looked after whatever becomes of the Service.
+            // A rejected Service must not block changes to members.
             Err(failed) if failed.refusal().is_some() && failed.is_about("Service") => Some(failed),
             declared => {
                 declared?;
@@ -158,7 +158,7 @@ impl Reconcile<'_> {
         }
         if let Some(step) = &plan.restoring {
             if let Err(why) = executor.restore(step, observed).await? {
-                debug!(cluster = self.desired.identity.name, ?step, %why, "not now");
+                debug!(cluster = self.desired.identity.name, ?step, %why, "restore step deferred");
             }
             return Ok(Outcome::Nothing);
         }
@@ -185,7 +185,7 @@ impl Reconcile<'_> {
             }
             Outcome::NotNow { action, why } => {
                 metrics.failed(why.label());
-                debug!(cluster = self.desired.identity.name, %action, %why, "not now");
+                debug!(cluster = self.desired.identity.name, %action, %why, "action deferred");
             }
         }
         Ok(outcome)

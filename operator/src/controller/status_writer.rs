@@ -1,9 +1,7 @@
-//! What a reconcile tells of a cluster, and when.
+//! Writes the status that [`report`] computes, and publishes the events for its transitions.
 //!
-//! Owns: writing the status, and the events that go with it.
-//! Always holds: an old status is never written over a newer one. What cannot wait for a reconcile is told beside it: see
+//! Invariants: an older status never overwrites a newer one. Updates that cannot wait for a reconcile are written by
 //! [`stopped_members`].
-//! Deliberately does not know: what the status says; see [`report`].
 //!
 //! [`stopped_members`]: super::stopped_members
 
@@ -15,8 +13,8 @@ use super::{
 use crate::{api::EtcdClusterStatus, observe::live_pods, report};
 
 impl Reconcile<'_> {
-    /// Whether the status that this reconcile knew is an old one, as after a restart on an API server
-    /// that lags. The caches are old too then, so the next look at the pods goes round them.
+    /// Checks whether this reconcile started from a stale status, as after a restart against a lagging API server. If
+    /// so, adopts the current status and reads the pods directly, because their cache is stale too.
     pub(super) async fn cache_was_stale(&mut self) -> bool {
         let context = self.context;
         let live = context.memory.heard_status(self.cluster);

@@ -1,9 +1,9 @@
-//! Telling that members have stopped, whoever hangs.
+//! Reports stopped members, and the resulting loss of quorum, without waiting for a reconcile that may be blocked.
 //!
-//! Owns: the one word on a cluster that waits for no reconcile: fewer members run, too few for a majority.
-//! Always holds: it is written over exactly the status that was seen, and whoever looks after the cluster meanwhile
-//! goes by it from then on (`Reconcile::report`): so nobody writes an old word over a newer one.
-//! Deliberately does not know: whether members that run are healthy.
+//! Uses only the state of the pods, not the health of running members.
+//!
+//! Invariants: each write has the observed `resourceVersion` as a precondition, and a running reconcile adopts the new
+//! status (`ReconcileRound::report_status`). So an older status never overwrites a newer one.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -27,22 +27,23 @@ use crate::{
     validate::identity,
 };
 
-/// A reconcile that gets on tells it by itself in less.
+/// Delay before each check. An unblocked reconcile reports the change itself within this time.
 const AT_ONCE: Duration = Duration::from_millis(100);
-/// A container that ended is started again in less, and its clients have only waited.
+/// Time that a majority must be down before it is reported. A crashed container restarts sooner, and clients only wait
+/// meanwhile.
 const BACK_WITHIN: Duration = Duration::from_secs(2);
-/// The first time for an answer of the API server; it is doubled each time that there is none.
+/// Initial timeout for API requests. It doubles after each failure.
 const PATIENCE: Duration = Duration::from_millis(400);
-/// For the events of one change.
+/// Timeout for publishing the events of one status change.
 const ANNOUNCED_WITHIN: Duration = Duration::from_secs(3);
 
-/// Looks after every cluster whose pods change, each by itself: a call that hangs holds up no other.
+/// Checks every cluster whose pods change. The checks run concurrently, so a blocked request delays no other cluster.
 pub(super) async fn tell(
     context: Arc<Context>,
     mut touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
 ) {
     let mut looks = FuturesUnordered::new();
-    // Whether pods have changed again since the look began.
+    // For each running check: whether the pods have changed again since it started.
     let mut looked_at = BTreeMap::new();
     let key = |it: &ObjectRef<EtcdCluster>| (it.namespace.clone(), it.name.clone());
     loop {
@@ -66,7 +67,7 @@ pub(super) async fn tell(
     }
 }
 
-/// Returns once the status says what the pods say.
+/// Updates a cluster's status until it reflects the state of its pods.
 async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<EtcdCluster> {
     let (mut pause, mut patience, mut outage) = (AT_ONCE, PATIENCE, None);
     let mut told = None;
@@ -87,7 +88,7 @@ async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<E
         let lasts = outage.map(|since| since.elapsed());
         let is_lost = lasts.is_some_and(|lasts| lasts >= BACK_WITHIN);
         if is_lost && told.as_ref() == Some(&pods) {
-            // Whoever asked the members has said since that a majority answers: one that is to end may not have ended.
+            // A reconcile has since reached a quorum: a terminating member may still be running.
             return cluster;
         }
         if is_lost || report::lists_stopped_members(&identity, &status, &pods) {
@@ -107,14 +108,16 @@ async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<E
     }
 }
 
-/// Whether members are to run at all: they are stopped for size 0, and for a backup that takes the place of their data.
+/// Whether members are expected to run. They are stopped on purpose for size 0, for deletion and during an in-place
+/// restore.
 fn is_wanted(context: &Context, cluster: &EtcdCluster, identity: &Identity) -> bool {
     let set = context.stores.live(identity).stateful_set;
     let replicas = set.and_then(|set| set.spec?.replicas);
     cluster.spec.size != 0 && cluster.metadata.deletion_timestamp.is_none() && replicas != Some(0)
 }
 
-/// Whether it was told. The caches may be behind, so the API server is asked for the pods, but not for long.
+/// Writes a status that reflects the stopped members, and returns whether it did. Reads the pods from the API server,
+/// and falls back to `cached` after `patience`.
 async fn write(
     context: &Context,
     seen: &EtcdCluster,
@@ -140,7 +143,7 @@ async fn write(
     }
     context.memory.told_meanwhile(seen, status.clone());
     let changes = report::transitions(&before, &status);
-    // An event that hangs keeps nobody from telling the next change.
+    // A blocked event must not delay reporting the next change.
     let announced = announce::changes(context, seen, identity, &changes);
     let _ = timeout(ANNOUNCED_WITHIN, announced).await;
     true

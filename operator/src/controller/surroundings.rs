@@ -1,9 +1,7 @@
-//! What Kubernetes says of a cluster, in the caches and beyond, before members are asked.
+//! Observes a cluster's Kubernetes state before members are queried: conflicting objects, volumes that no node can
+//! mount, and the reasons for missing pods. Also derives the desired state.
 //!
-//! Owns: what is wanted by that; objects that are in the way, volumes that no node can mount, and why pods are missing.
-//! Always holds: in a calm cluster only the caches are asked. Nothing is written: `operator explain` looks in the same
-//! way.
-//! Deliberately does not know: what follows from it; that is the planner's.
+//! Invariants: a steady cluster needs only the caches. Nothing is written, so `operator explain` can use the same code.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::{
@@ -27,13 +25,14 @@ use crate::{
     validate::{Desired, Facts, Followed, MemberSetup, desired, identity},
 };
 
-/// A StatefulSet makes its pods in less, unless one of that name is in the way.
+/// Time within which the StatefulSet controller creates a pod, unless a pod of that name is in the way.
 const PODS_MADE_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 
-/// The objects of a cluster, and what is wanted of it by them.
+/// Returns the cluster's desired state, and the current objects from which it was derived.
 ///
 /// # Errors
-/// When the cluster cannot begin like that, or Kubernetes does not tell how it began.
+///
+/// Fails if the spec is invalid, or if an uncached object cannot be read.
 pub(crate) async fn wanted(
     kube: &kube::Client,
     stores: &Stores,
@@ -57,22 +56,23 @@ pub(crate) async fn wanted(
     Ok((desired(followed, &facts)?, objects))
 }
 
-/// A look beyond the caches.
+/// Observes the parts of a cluster's Kubernetes state that the caches do not show.
 pub(crate) struct Surroundings<'a> {
     pub(crate) backend: &'a Backend,
     pub(crate) stores: &'a Stores,
-    /// Clusters, of which one may have been made for a drill of this one's backups.
+    /// Cache of EtcdClusters, used to find this cluster's drill cluster.
     pub(crate) clusters: &'a Store<EtcdCluster>,
     pub(crate) cluster: &'a EtcdCluster,
     pub(crate) desired: &'a Desired,
-    /// Whether the operator knows in which image pods run.
+    /// Whether the operator has an image configured for backup and restore pods.
     pub(crate) has_image: bool,
-    /// Whether `KIND NAME` was written a moment ago, so that the caches need not show it yet.
+    /// Whether the operator has just written the object `KIND NAME`, so that the caches may not show it yet.
     pub(crate) is_ours: &'a (dyn Fn(&str) -> bool + Sync),
 }
 
 impl Surroundings<'_> {
-    /// Adds to the picture what the caches do not show. Whether pods are missing that nothing speaks against.
+    /// Adds the state that the caches do not show to `objects`. Returns whether pods are missing although nothing
+    /// prevents their creation.
     pub(crate) async fn look(&self, objects: &mut Objects) -> kube::Result<bool> {
         let (kube, identity) = (&self.backend.kube, &self.desired.identity);
         let now = self.backend.clock.now();
@@ -95,7 +95,7 @@ impl Surroundings<'_> {
         if !observed.backups.as_ref().is_some_and(follows) {
             observed.unwanted_follower = self.stores.follower(identity);
         }
-        // The cluster's other objects are not written during seeding, and asking for each takes a request.
+        // The cluster's other objects are not written during seeding, and checking each one takes a request.
         observed.strangers = match has_unrecorded_seeds(observed) {
             true => {
                 let missing = missing_seeds(identity, observed, now);
@@ -128,7 +128,8 @@ impl Surroundings<'_> {
         }
     }
 
-    /// Whether Kubernetes would make a pod that has been missing for long. One answer is enough: they are all alike.
+    /// Whether the API server would admit a pod that has been missing for a while. Checks only one pod, because they
+    /// share a template.
     async fn may_be_made(
         &self,
         live: &LiveObjects,
@@ -158,8 +159,8 @@ impl Surroundings<'_> {
     }
 }
 
-/// Who the members are of a cluster whose status does not have it yet, while their volumes do: it goes on with them. A word
-/// for a recovery that its manifest has is one for an outage of before.
+/// Rebuilds the member list from the PVCs when they have data but the status has no cluster ID. A recovery approval in
+/// the manifest is then void, because it was for an earlier outage.
 fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option<&str>) {
     let is_new = observed.status.cluster_id.is_none() && observed.config.is_none();
     if !is_new || !observed.left.is_empty() {
@@ -169,7 +170,7 @@ fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option
     let noted =
         claims.filter_map(|(ordinal, claim)| Some((ordinal, claim, claim.data_of.as_ref()?)));
     for (ordinal, claim, DataOf { cluster, member, version, over_tls, .. }) in noted {
-        // Copies of different clusters do not belong together.
+        // Ignore PVCs with the data of a different etcd cluster.
         if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {
             observed.status.members.push(MemberStatus {
                 name: identity.member(*ordinal),
@@ -185,7 +186,7 @@ fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option
             }
         }
     }
-    // They may have been guests of others. Who has a majority tells.
+    // The members may have joined an external cluster. The membership that a quorum reports settles this later.
     observed.status.guest = observed.status.cluster_id.is_some();
     let word = approved.and_then(|it| it.split_once('/'));
     let own = word.filter(|(cluster, _)| observed.status.cluster_id.as_deref() == Some(cluster));
@@ -193,7 +194,7 @@ fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option
     observed.status.unused_approvals = number.unwrap_or_default();
 }
 
-/// Pods that a StatefulSet has had time to make.
+/// Returns the ordinals of pods that are missing although the StatefulSet controller has had time to create them.
 fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<u32> {
     let created = live.stateful_set.as_ref().and_then(ResourceExt::creation_timestamp);
     let had_time = created.is_some_and(|it| now.duration_since(it.0) >= PODS_MADE_WITHIN);
@@ -210,7 +211,7 @@ fn has_unrecorded_seeds(observed: &Observed) -> bool {
         && observed.claims.values().any(|claim| claim.first_seed.is_some())
 }
 
-/// Names of the seed pods that the operator has had time to create.
+/// Returns the names of seed pods that are missing although the operator has had time to create them.
 fn missing_seeds(identity: &Identity, observed: &Observed, now: Timestamp) -> Vec<String> {
     let missing = observed.claims.iter().filter(|(ordinal, claim)| {
         let had_time = claim.created.is_some_and(|it| now.duration_since(it) >= PODS_MADE_WITHIN);
@@ -219,7 +220,7 @@ fn missing_seeds(identity: &Identity, observed: &Observed, now: Timestamp) -> Ve
     missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
 }
 
-/// Whether a learner has had its time, so that all depends on whether it gets on.
+/// Whether a learner has passed its deadline, so that it is removed unless it is making progress.
 fn gives_a_learner_up(observed: &Observed, now: Timestamp) -> bool {
     let mut members = observed.status.members.iter();
     members.any(|member| {

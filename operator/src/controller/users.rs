@@ -1,9 +1,8 @@
-//! The users of a cluster: what etcd is told of them, and what they are told.
+//! Reconciles EtcdUsers: applies the changes from [`crate::users`] to etcd and writes each user's status. Their
+//! certificates are issued by the `certificates` module.
 //!
-//! Owns: reading and writing for [`users::changes`](crate::users::changes), which decides.
-//! Always holds: nobody loses access because a cache is behind. etcd asks nobody who he is before every member reads
-//! that in certificates, and asks no more before the first member stops to.
-//! Deliberately does not know: certificates; whoever looks after those hands them to users as well.
+//! Invariants: a stale cache never revokes access. etcd auth is enabled only after every member requires client
+//! certificates, and disabled before any member stops requiring them.
 
 use std::{
     collections::BTreeMap,
@@ -32,10 +31,10 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// Between two looks for users whose cluster is not there.
+/// Interval between checks for EtcdUsers whose cluster does not exist.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 
-/// How it stands with a user.
+/// The content of an EtcdUser's `Ready` condition.
 struct UserCondition {
     ready: bool,
     reason: &'static str,
@@ -49,8 +48,8 @@ impl UserCondition {
 }
 
 impl Reconcile<'_> {
-    /// Has etcd know the users of the cluster. `false` while it would refuse clients of the next member that is
-    /// restarted.
+    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` while restarting a member
+    /// would lock clients out, because auth is still enabled.
     pub(super) async fn look_after_users(
         &self,
         observed: &Observed,
@@ -79,7 +78,8 @@ impl Reconcile<'_> {
             return Ok(true);
         }
         if !asks && !users.is_empty() {
-            let why = "clients of the cluster need certificates: set spec.tls of the EtcdCluster, with mode Required";
+            let why = "the cluster must require client certificates: set spec.tls of the EtcdCluster, \
+                 with mode Required";
             let told = UserCondition::not_yet("ClientCertificatesRequired", why);
             self.tell_all(&users, &told).await?;
             memory.know_users(self.cluster, picture, UsersLook::Settled);
@@ -92,7 +92,7 @@ impl Reconcile<'_> {
             Ok(look) => look,
             Err(why) => {
                 let cluster = &desired.identity.name;
-                debug!(cluster, why, "failed to look after users; it is tried again");
+                debug!(cluster, why, "failed to reconcile users, retrying");
                 UsersLook::Unsettled
             }
         };
@@ -103,7 +103,7 @@ impl Reconcile<'_> {
         Ok(may_go_on)
     }
 
-    /// Whoever was made or changed meanwhile hears why nothing comes of it.
+    /// Reports `ClusterPaused` on each EtcdUser that was created or changed during the pause.
     pub(super) async fn tell_users_of_the_pause(&self) -> Result<(), ReconcileFailed> {
         let users = self.context.stores.users_of(&self.desired.identity).unwrap_or_default();
         let is_news = |user: &&Arc<EtcdUser>| {
@@ -117,12 +117,14 @@ impl Reconcile<'_> {
         Ok(())
     }
 
-    /// How it stands with a user; whether somebody else has made one of the name.
+    /// Returns a user's `Ready` condition. `is_taken` means that etcd has a user of that name that the operator did not
+    /// create.
     fn condition(&self, user: &EtcdUser, is_taken: bool, observed: &Observed) -> UserCondition {
         let name = user.name_any();
         if is_taken {
             let why = format!(
-                "etcd has a user {name} already, whom somebody else has made: delete that one with `etcdctl user delete {name}`, or choose another name"
+                "etcd already has a user {name} that the operator did not create: delete it \
+                 with `etcdctl user delete {name}`, or choose another name"
             );
             UserCondition::not_yet("NameTaken", why)
         } else if !user.spec.refused.is_empty() {
@@ -136,7 +138,7 @@ impl Reconcile<'_> {
         }
     }
 
-    /// Compares what etcd has with what the EtcdUsers say, and changes that. What is in the way will pass.
+    /// Compares etcd's users with the EtcdUsers and applies the difference. The inner error is transient.
     async fn tell_etcd(
         &self,
         users: &[Arc<EtcdUser>],
@@ -145,7 +147,7 @@ impl Reconcile<'_> {
     ) -> Result<Result<UsersLook, String>, ReconcileFailed> {
         let voters = observed.answering_voters();
         let Some((pod, _)) = voters.first() else {
-            return Ok(Err("nobody answers".to_owned()));
+            return Ok(Err("no voter responds".to_owned()));
         };
         let dial = self.context.backend.etcd.as_ref();
         let member = match self.connections.to(dial, pod).await {
@@ -158,7 +160,7 @@ impl Reconcile<'_> {
             Err(failed) => return Ok(Err(chain(&failed))),
         };
         for user in users.iter().filter(|user| !user.spec.refused.is_empty()) {
-            // Whoever has access keeps it while his spec cannot be followed.
+            // A user whose spec is invalid keeps its current permissions.
             let name = user.name_any();
             match found.roles.get(&name) {
                 Some(has) => drop(wanted.insert(name, has.clone())),
@@ -166,12 +168,13 @@ impl Reconcile<'_> {
             }
         }
         if !found.enabled && !wanted.is_empty() && !all_ask {
-            let why = "members are still being restarted to ask clients for certificates";
+            let why = "members are still being restarted to require client certificates";
             self.tell_all(users, &UserCondition::not_yet("MembersRestarting", why)).await?;
             return Ok(Ok(UsersLook::Unsettled));
         }
         if !found.enabled && !wanted.is_empty() && !observed.others.urls.is_empty() {
-            let why = "etcd asks nobody who he is while the cluster has members that somebody else runs: their clients have no certificates";
+            let why = "cannot enable etcd authentication while the cluster has external members: \
+                 their clients have no certificates";
             self.tell_all(users, &UserCondition::not_yet("OtherMembers", why)).await?;
             return Ok(Ok(UsersLook::Unsettled));
         }
@@ -185,7 +188,8 @@ impl Reconcile<'_> {
             next.changes.push(AccessChange::Disable);
         }
         if !observed.others.urls.is_empty() {
-            // Those of an EtcdCluster elsewhere have their EtcdUsers there.
+            // External members may belong to another EtcdCluster with its own EtcdUsers, so never revoke access or
+            // enable auth.
             next.changes.retain(|it| !it.takes_access() && *it != AccessChange::Enable);
         }
         for change in &next.changes {
@@ -203,7 +207,7 @@ impl Reconcile<'_> {
         Ok(Ok(if users.is_empty() { UsersLook::Nobody } else { UsersLook::Settled }))
     }
 
-    /// Whether the API server has an EtcdUser of this cluster that the cache does not show.
+    /// Whether the API server has an EtcdUser of this name for this cluster, which the cache may not show yet.
     async fn is_there(&self, user: &str) -> Result<bool, ReconcileFailed> {
         let identity = &self.desired.identity;
         let users: Api<EtcdUser> =
@@ -226,17 +230,17 @@ impl Reconcile<'_> {
     }
 }
 
-/// The earliest release that a member runs.
+/// Returns the oldest etcd version that any member runs.
 fn earliest(observed: &Observed) -> Option<EtcdVersion> {
     let reports = observed.reports.values().flatten();
     reports.filter_map(|it| it.version.parse().ok()).min()
 }
 
 fn unavailable() -> UserCondition {
-    UserCondition::not_yet("ClusterUnavailable", "the cluster does not serve yet")
+    UserCondition::not_yet("ClusterUnavailable", "the cluster is not available yet")
 }
 
-/// Whether every member has started with a configuration by which it reads in certificates who comes.
+/// Whether every member runs with a configuration that authenticates clients by certificate.
 fn all_ask_for_certificates(desired: &Desired, observed: &Observed) -> bool {
     let asks = |tls: Option<TlsMode>, template: Option<&String>| {
         tls == Some(TlsMode::Required) && template == Some(&desired.template_hash)
@@ -245,14 +249,14 @@ fn all_ask_for_certificates(desired: &Desired, observed: &Observed) -> bool {
     desired.asks_for_certificates() && pods.all(|pod| asks(pod.tls, pod.template.as_ref()))
 }
 
-/// What etcd has of those users, and of others whom an operator has made.
+/// Reads etcd's auth state for the desired users and for any other users that an operator created.
 async fn read(
     member: &MemberClient,
     wanted: &BTreeMap<String, Permissions>,
 ) -> Result<Found, CallFailed> {
     let mut found = Found { enabled: member.authentication_is_on().await?, ..Found::default() };
     if !found.enabled && wanted.is_empty() {
-        // Whoever is known there has no advantage of it.
+        // With auth disabled, leftover users and roles have no effect.
         return Ok(found);
     }
     for role in member.roles().await? {
@@ -270,7 +274,7 @@ async fn read(
     Ok(found)
 }
 
-/// Writes what is news.
+/// Writes an EtcdUser's status if it has changed.
 async fn tell(
     context: &Context,
     user: &EtcdUser,
@@ -285,9 +289,9 @@ async fn tell(
     let users: Api<EtcdUser> = Api::namespaced(context.backend.kube.clone(), &namespace);
     let (name, seen) = (user.name_any(), json!({"resourceVersion": user.resource_version()}));
     match write_status(&users, &name, seen, &status).await {
-        // Another version brings another look.
+        // The newer version triggers another reconcile.
         Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(()),
-        // Nothing else waits for it.
+        // Nothing else depends on this status, so only log the failure.
         Err(error) if refusal_of(&error).is_some() => {
             let error = chain(&error);
             warn!(namespace, user = name, error, "failed to write the status of an EtcdUser");
@@ -317,7 +321,8 @@ fn status(
     status
 }
 
-/// Tells users whose cluster is not there; all others hear of theirs.
+/// Reports `ClusterNotFound` on EtcdUsers whose cluster does not exist. Each cluster's reconcile handles all other
+/// users.
 pub(super) async fn tell_orphans(context: Arc<Context>) {
     loop {
         let changed = context.stores.changed.notified();
@@ -325,10 +330,10 @@ pub(super) async fn tell_orphans(context: Arc<Context>) {
             if let Err(failed) = tell_if_orphan(&context, &user).await {
                 let (namespace, user) = (user.namespace(), user.name_any());
                 let error = chain(&failed);
-                warn!(namespace, user, error, "failed to look after an EtcdUser, retrying");
+                warn!(namespace, user, error, "failed to reconcile an EtcdUser, retrying");
             }
         }
-        // A cluster comes and goes without a word to this.
+        // Creating or deleting a cluster does not notify `changed`, so also poll.
         let _ = timeout(LOOK_EVERY, changed).await;
     }
 }

@@ -1,9 +1,7 @@
-//! One watch for each kind, feeding both a cache and the controller's queue.
+//! Sets up one watch for each resource kind, feeding both a cache and the controller's queue.
 //!
-//! Owns: which objects are watched, what is kept of them, and whose cluster they belong to.
-//! Always holds: only objects with our label are watched; managed fields are dropped on arrival,
-//! since they are half of an object and nobody reads them, and so is what the kubelet needs of a pod.
-//! Deliberately does not know: what is done with the caches.
+//! Built-in kinds are watched only with the operator's label. To save memory, `managedFields` (half of an object) and
+//! most of a pod's spec are dropped on arrival.
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -42,14 +40,14 @@ use crate::{
     resources::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
 };
 
-/// Selects what the operator made.
+/// Label selector for the objects that the operator manages.
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
 const INSTANCE: &str = "app.kubernetes.io/instance";
 
-/// Which object changed; its content is in the caches.
+/// The metadata of an object that changed. Its content is in the caches.
 pub(super) type Touched = PartialObjectMeta<EtcdCluster>;
 
-/// Every watch, started when the streams are polled.
+/// The watch streams and caches of the cluster controller. A watch starts when its stream is polled.
 pub(super) struct Watches {
     pub(super) clusters: BoxStream<'static, Result<EtcdCluster, watcher::Error>>,
     pub(super) cluster_store: Store<EtcdCluster>,
@@ -59,16 +57,16 @@ pub(super) struct Watches {
     pub(super) touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
 }
 
-/// What EtcdBackups are looked after with.
+/// The watch streams and caches of the EtcdBackup controller.
 pub(super) struct BackupWatches {
     pub(super) backups: BoxStream<'static, Result<EtcdBackup, watcher::Error>>,
     pub(super) store: Store<EtcdBackup>,
-    /// Their pods.
+    /// Changes to backup pods.
     pub(super) pods: BoxStream<'static, Result<Pod, watcher::Error>>,
     pub(super) pod_store: Store<Pod>,
 }
 
-/// Watches backups, and tells of each to whoever asks for the latest one of a cluster.
+/// Creates the watches for EtcdBackups and their pods, and feeds every backup event to `latest`.
 pub(super) fn backups(client: &Client, options: &Options, latest: &LatestBackups) -> BackupWatches {
     let (store, writer) = reflector::store();
     let hears = latest.clone();
@@ -119,7 +117,7 @@ pub(super) fn start(client: &Client, options: &Options) -> Watches {
     let telling = |stream: BoxStream<'static, Result<Touched, watcher::Error>>| {
         let touch = touch.clone();
         let tell = move |pod: &Result<Touched, watcher::Error>| {
-            // Whoever listens lives as long as the watches.
+            // The receiver lives as long as the watches.
             let cluster = pod.as_ref().ok().and_then(cluster_of);
             let _ = cluster.map(|cluster| touch.send(cluster));
         };
@@ -146,7 +144,7 @@ pub(super) fn start(client: &Client, options: &Options) -> Watches {
     Watches { clusters, cluster_store, owned, stores, touched }
 }
 
-/// Users are made by users, so they have no label of ours.
+/// Creates the watch for EtcdUsers. It has no label selector, because users create these objects.
 fn users(
     client: &Client,
     options: &Options,
@@ -164,7 +162,7 @@ fn users(
         .reflect(writer)
         .touched_objects();
     let stream = undisturbed(stream).map_ok(|user| {
-        // One that goes over to another cluster matters to both.
+        // A user that moves to another cluster affects both clusters.
         let left = user.status.and_then(|status| status.cluster);
         let clusters = [Some(user.spec.cluster_ref.name), left];
         let touched = clusters.into_iter().flatten().map(move |cluster| {
@@ -178,8 +176,8 @@ fn users(
     store
 }
 
-/// There are many more backups that have come to their end than others. Of those, what they are and whose is
-/// enough.
+/// Reduces the cached status of a finished backup to its phase and attempts. Most backups are finished, so this saves
+/// memory.
 fn only_what_is_left_to_do(backup: &mut EtcdBackup) {
     let status = backup.status.as_mut();
     if let Some(status) = status.filter(|status| status.phase.is_final()) {
@@ -191,7 +189,7 @@ fn only_what_is_left_to_do(backup: &mut EtcdBackup) {
     }
 }
 
-/// Whose cluster is typed wrongly keeps the access that he has.
+/// Falls back to the cluster in the status if `clusterRef` is invalid, so that the user keeps its access.
 fn stays_where_it_was(user: &mut EtcdUser) {
     let named = &mut user.spec.cluster_ref.name;
     if let Some(known) = user.status.as_ref().and_then(|it| it.cluster.as_ref())
@@ -201,8 +199,8 @@ fn stays_where_it_was(user: &mut EtcdUser) {
     }
 }
 
-/// One object that cannot be read, as after a rollback of the operator, must not hide the others. It is left
-/// as it was known last.
+/// Skips objects that fail to deserialize, as after an operator rollback, so that they do not hide the others. The
+/// cache keeps their last readable version.
 fn readable<K>(event: Event<DeserializeGuard<K>>) -> Option<Event<K>>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -215,7 +213,8 @@ where
                 namespace,
                 name,
                 error,
-                "cannot read an {}, it is left as it is: was it made for a newer operator?",
+                "ignoring an {} that cannot be parsed; it may have been written for a newer \
+                 operator version",
                 K::kind(&())
             );
             None
@@ -224,7 +223,7 @@ where
     Some(match event {
         Event::Apply(object) => Event::Apply(read(object)?),
         Event::InitApply(object) => Event::InitApply(read(object)?),
-        // Whatever it says, it is gone.
+        // A deletion counts even if the object is unreadable.
         Event::Delete(DeserializeGuard(Ok(object))) => Event::Delete(object),
         Event::Delete(DeserializeGuard(Err(unread))) => Event::Delete(bare(&unread.metadata)?),
         Event::Init => Event::Init,
@@ -232,7 +231,7 @@ where
     })
 }
 
-/// An object of which only the metadata is known. Every spec can be read, also an empty one.
+/// Builds an object from its metadata alone. This works because an empty spec always parses.
 fn bare<K>(metadata: &ObjectMeta) -> Option<K>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -246,14 +245,14 @@ where
     serde_json::from_value(object).ok()
 }
 
-/// Lists come in pages, each of which is in memory twice: as it was sent, and read. They set the most
-/// memory that an operator ever takes, since it lists all kinds at once when it begins.
+/// Returns a watcher configuration with a small page size. Each page is in memory twice, raw and parsed, and listing
+/// all kinds at startup determines the operator's peak memory.
 fn in_pages() -> watcher::Config {
     watcher::Config::default().page_size(50)
 }
 
-/// What makes a reconcile necessary: everything but the status, which is the operator's own word. Two
-/// operators that see different things would answer each other for ever.
+/// Hashes the parts of a cluster that trigger a reconcile. The status is excluded: two operators with different views
+/// would otherwise trigger each other forever.
 fn reconcile_trigger(cluster: &EtcdCluster) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
     (SpecVersion::of(cluster), cluster.annotations()).hash(&mut hasher);
@@ -306,7 +305,7 @@ where
     }
 }
 
-/// Of what a pod should be, no more is read: its template's hash tells the rest.
+/// Reduces a pod's spec to its node name and its containers' names and images. The template hash covers the rest.
 fn only_node_and_image(pod: &mut Pod) {
     let spec = pod.spec.take().unwrap_or_default();
     let containers = spec.containers.into_iter().map(|it| Container {
@@ -321,14 +320,13 @@ fn only_node_and_image(pod: &mut Pod) {
     });
 }
 
-/// When a watch that broke is tried again.
+/// Backoff for restarting a failed watch, capped at the default reconcile interval.
 ///
-/// `kube`'s own pauses grow to half a minute. An operator that is blind for so long after an API
-/// server came back leaves a status as it was for as long, so here they end where its looks do.
+/// `kube`'s default grows to 30 s, which would leave statuses stale for that long after the API server comes back.
 #[derive(Default)]
 struct Again(DefaultBackoff);
 
-/// The longest pause.
+/// The maximum delay before a failed watch is restarted.
 const AGAIN_AFTER: Duration = Duration::from_secs(8);
 
 impl Iterator for Again {
@@ -358,21 +356,21 @@ fn touch(metadata: ObjectMeta) -> Touched {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 
-/// Keeps a watch's errors to itself. Each watch waits before it tries again; the controller would
-/// make all of them wait for every single error on top, which adds up to minutes of blindness when
-/// the API server restarts and all watches break at once.
+/// Logs and drops a watch's errors. Each watch already backs off by itself; the controller would also delay all watches
+/// for every error, which adds up to minutes when the API server restarts.
 fn undisturbed<K: Send + 'static>(
     stream: impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
 ) -> impl Stream<Item = Result<K, watcher::Error>> + Send + 'static {
     stream.filter_map(|event| {
-        let event = event.inspect_err(|error| debug!(%error, "a watch broke; it is tried again"));
+        let event = event.inspect_err(|error| debug!(%error, "watch failed, retrying"));
         std::future::ready(event.ok().map(Ok))
     })
 }
 
-/// The cluster that an object belongs to, by its label: claims and pods are owned by others.
+/// Returns the cluster that an object belongs to. Uses labels, because PVCs and pods are not directly owned by the
+/// cluster.
 pub(super) fn cluster_of(object: &Touched) -> Option<ObjectRef<EtcdCluster>> {
-    // The pod of the continuous backup has no instance label, so that no Service of the user selects it.
+    // The log archiver pod has no instance label, so that no Service of the user selects it.
     let cluster = object.labels().get(INSTANCE).or_else(|| object.labels().get(CLUSTER_LABEL))?;
     Some(ObjectRef::new(cluster).within(&object.namespace()?))
 }

@@ -1,11 +1,11 @@
-//! Checks of the flag `cipher-suites`.
+//! Validation of etcd's `cipher-suites` flag.
 
 use std::collections::BTreeMap;
 
 use super::{items, value_of};
 use crate::api::{EtcdClusterSpec, TlsMode};
 
-/// With TLS for clients, etcd exits unless the list has one of these two (`http2.ConfigureServer` in Go).
+/// With client TLS, etcd exits unless `cipher-suites` has this suite or its RSA variant (Go's `http2.ConfigureServer`).
 pub(super) const HTTP2_ECDSA: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
 const HTTP2_RSA: &str = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
 
@@ -17,7 +17,7 @@ const ECDSA: [&str; 4] = [
     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
-/// The other names that etcd accepts (`GetCipherSuite` in its `tlsutil`, which reads Go's `crypto/tls`).
+/// The remaining cipher suites that etcd accepts (`GetCipherSuite` in its `tlsutil`, which reads Go's `crypto/tls`).
 const OTHER: [&str; 23] = [
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
@@ -44,7 +44,7 @@ const OTHER: [&str; 23] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// The first name in the list that etcd does not know. etcd exits on it, with or without TLS.
+/// Returns the first cipher suite in `list` that etcd does not know. etcd exits on it, with or without TLS.
 pub(super) fn unknown(list: &str) -> Option<&str> {
     items(list).find(|name| !ECDSA.contains(name) && !OTHER.contains(name))
 }
@@ -54,7 +54,7 @@ fn has_any(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {
 }
 
 impl EtcdClusterSpec {
-    /// Why the cipher suites do not work with the TLS settings of this spec.
+    /// Returns an error message if the cipher suites are incompatible with the spec's TLS settings.
     pub(crate) fn cipher_suite_conflict(&self) -> Option<String> {
         let tls = self.tls.as_ref().filter(|tls| tls.mode != TlsMode::Disabled)?;
         let flags = &self.options.flags;

@@ -7,7 +7,7 @@ const SIGN_METHODS: [&str; 13] = [
     "RS256", "RS384", "RS512",
 ];
 
-/// Whether this is `*` alone, or a list of URLs that `NewURLs` in etcd's `client/pkg/types` accepts.
+/// Whether `value` is `*` alone, or a list of URLs that `NewURLs` in etcd's `client/pkg/types` accepts.
 pub(super) fn is_origin_list(value: &str) -> bool {
     value == "*" || value.split(',').map(str::trim).all(is_origin)
 }
@@ -23,7 +23,7 @@ fn is_origin(url: &str) -> bool {
     }
 }
 
-/// Whether `NewTokenProvider` in etcd's `server/auth` accepts this, given that the key files are valid.
+/// Whether `NewTokenProvider` in etcd's `server/auth` accepts `value`, assuming that the key files are valid.
 pub(super) fn is_token_provider(value: &str) -> bool {
     let mut parts = value.split(',');
     let kind = parts.next();
@@ -49,7 +49,7 @@ pub(super) fn is_token_provider(value: &str) -> bool {
     }
 }
 
-/// Whether this has the syntax of Go's `time.ParseDuration`, such as `1h30m`.
+/// Whether `text` has the syntax of Go's `time.ParseDuration`, such as `1h30m`.
 fn is_go_duration(text: &str) -> bool {
     const UNITS: [&str; 8] = ["ns", "us", "\u{b5}s", "\u{3bc}s", "ms", "s", "m", "h"];
     let text = text.strip_prefix(['+', '-']).unwrap_or(text);

@@ -1,6 +1,6 @@
-//! From which member a backup is made, and where it goes.
+//! Selects the source member and the destination store of a backup.
 //!
-//! Always holds: no backup goes to a store that its user may not have meant, nor as plain text where encryption may be.
+//! Invariants: an invalid spec never causes a backup to go to an unintended store, or to be stored unencrypted.
 
 use super::Seen;
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
     api::{BackupWaitReason, EtcdBackup, EtcdCluster, MemberRole, MemberStatus, Store},
 };
 
-/// Name of the member to read, and the store; or what is missing.
+/// Returns the name of the source member and the store, or the reason why the backup must wait.
 pub(super) fn find(
     seen: &Seen<'_>,
     number: u32,
@@ -17,7 +17,8 @@ pub(super) fn find(
         cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
     let member = member(seen.backup, cluster, number).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
-        let why = format!("no member of {name} is healthy: a backup is made once one is");
+        let why =
+            format!("no member of {name} is healthy: the backup will start as soon as one is");
         (BackupWaitReason::NoHealthyMember, why)
     })?;
     Ok((member.name.clone(), store.clone()))
@@ -33,7 +34,8 @@ fn cluster_and_store<'a>(seen: &Seen<'a>) -> Result<(&'a EtcdCluster, &'a Store)
         .ok_or_else(|| format!("there is no EtcdCluster named {name} in this namespace"))?;
     if cluster.spec.encryption_unclear {
         return Err(format!(
-            "EtcdCluster {name} asks for encryption in a spec that cannot be followed: correct what its conditions name"
+            "EtcdCluster {name} requests encryption, but its spec is invalid: fix the errors in \
+             its conditions"
         ));
     }
     let store = store(seen.backup, cluster)?;
@@ -50,19 +52,20 @@ fn store<'a>(backup: &'a EtcdBackup, cluster: &'a EtcdCluster) -> Result<&'a Sto
     let name = &backup.spec.cluster_ref.name;
     let mut refused = cluster.spec.refused.iter();
     if let Some(why) = refused.find(|it| it.affects_backups()).map(|it| &it.message) {
-        // What was refused is left out, and what is left may be another place.
-        return Err(format!("EtcdCluster {name} does not say where to store it: {why}"));
+        // Invalid fields were dropped, so the remaining ones may point to another location.
+        return Err(format!("EtcdCluster {name} has invalid backup settings: {why}"));
     }
     let of_cluster = cluster.spec.backup.as_ref().map(|it| &it.store);
     of_cluster.ok_or_else(|| {
         format!(
-            "there is no store: set spec.store here, or spec.backup.store of EtcdCluster {name}"
+            "no backup store is configured: set spec.store here, or spec.backup.store of \
+             EtcdCluster {name}"
         )
     })
 }
 
-/// The leader has enough to do. Another try asks another member, and another backup begins with another one: a member
-/// whose data differs would else be in all of them.
+/// Selects a healthy voter, preferring followers to spare the leader. Retries and successive backups rotate through the
+/// members, so that one member with diverged data does not affect every backup.
 fn member<'a>(
     backup: &EtcdBackup,
     cluster: &'a EtcdCluster,
@@ -79,7 +82,7 @@ fn member<'a>(
     healthy.get(turn).copied()
 }
 
-/// A number that is always the same for one backup, and most often another for the next.
+/// Returns a hash of the backup's UID, used to vary the first source member between backups.
 fn lot(backup: &EtcdBackup) -> usize {
     let uid = backup.metadata.uid.as_deref().unwrap_or_default();
     uid.bytes().map(usize::from).sum()

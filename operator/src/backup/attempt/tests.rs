@@ -1,4 +1,4 @@
-//! Backups whose pods end in every way.
+//! Tests of the backup state machine for each pod outcome.
 
 use serde_json::json;
 
@@ -95,7 +95,7 @@ fn nothing_goes_to_a_store_that_is_typed_wrongly() {
     assert!(!begun && told.contains("spec.backup.store.s3.endpoint"), "{told}");
     let own = json!({"clusterRef": {"name": "demo"}, "store": {"volume": {"claimName": "b"}}});
     backup.spec = serde_json::from_value(own).expect("a spec");
-    assert!(begins(&backup).0, "it says itself where to");
+    assert!(begins(&backup).0, "the backup has its own store");
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn what_kubernetes_refuses_is_told_and_ends_like_any_other_failure() {
     assert_eq!(told.status.phase, BackupPhase::Pending);
     assert!(told.again.is_some());
     assert_eq!(refused(60).status.phase, BackupPhase::Failed);
-    // Whoever waits for his turn has nothing to fear from those before him.
+    // A backup that is queued behind others does not time out.
     let waits =
         look(&backup, None, &id, |seen| held_up(seen, "after b2".to_owned(), false, at(90)));
     assert_eq!(waits.status.phase, BackupPhase::Pending);

@@ -1,7 +1,6 @@
-//! What the agent of a backup is told beside member, store and name.
+//! Builds the optional command-line arguments of the backup agent.
 //!
-//! Owns: the arguments that only some backups have.
-//! Always holds: each backup of a cluster is packed as the cluster says, whoever has asked for it and wherever it goes.
+//! Invariants: every backup uses its cluster's compression and encryption settings, whatever its origin or store.
 
 use kube::{Api, ResourceExt};
 use serde_json::json;
@@ -16,14 +15,14 @@ use crate::{
     validate::BackedUp,
 };
 
-/// Those of an attempt that follow from the backup and its cluster.
+/// Returns the agent arguments that follow from the backup, its cluster and the attempt.
 pub(super) fn of(backup: &EtcdBackup, goes_by: &BackedUp<'_>, attempt: &Attempt) -> Vec<String> {
     let cluster = &*goes_by.cluster;
     [keep(backup, goes_by), since(cluster), only_found(attempt), log(cluster), packing(cluster)]
         .concat()
 }
 
-/// Arguments by which the agent deletes what is not to be kept, where the backup is one of a schedule.
+/// Returns `--keep` with the retention policy if the backup is scheduled and pruning is allowed.
 fn keep(backup: &EtcdBackup, goes_by: &BackedUp<'_>) -> Vec<String> {
     let options = goes_by.cluster.spec.backup.as_ref();
     let prunes = goes_by.may_prune && backup.annotations().contains_key(SCHEDULED);
@@ -32,20 +31,21 @@ fn keep(backup: &EtcdBackup, goes_by: &BackedUp<'_>) -> Vec<String> {
     rule.into_iter().flatten().collect()
 }
 
-/// Backups of before are not of this cluster, whatever its name.
+/// Returns `--cluster-since`, so that the agent ignores backups of an earlier cluster with the same name.
 fn since(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let words = created.map(|created| vec!["--cluster-since".to_owned(), created]);
     words.unwrap_or_default()
 }
 
-/// What is of before this cluster cannot be made of it.
+/// Returns `--only-found` if the backup predates the cluster, so that the agent looks it up and takes no new one.
 fn only_found(attempt: &Attempt) -> Vec<String> {
     let word = attempt.only_found.then(|| "--only-found".to_owned());
     word.into_iter().collect()
 }
 
-/// The history that the backup belongs to, within which its revision orders it, and how long the log is kept.
+/// Returns `--recoveries`, which identifies the history within which revisions order backups, and the log retention in
+/// `--log-hours`.
 fn log(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut words =
@@ -62,7 +62,8 @@ fn packing(cluster: &EtcdCluster) -> Vec<String> {
     compresses.then(|| "--compress".to_owned()).into_iter().chain(recipients(options)).collect()
 }
 
-/// Nobody stops for an earlier moment before it is known to be in the store, nor for a backup before a key fits it.
+/// For a pre-restore backup, returns the arguments that make the agent check that the restore target is in the store
+/// and can be decrypted, before any member is stopped.
 pub(super) async fn way_back(
     backup: &EtcdBackup,
     backups: &Api<EtcdBackup>,
@@ -77,7 +78,7 @@ pub(super) async fn way_back(
     if let Some(moment) = goal.strip_prefix(MARK) {
         return Ok(vec!["--leads-to".to_owned(), moment.to_owned()]);
     }
-    // The cache forgets where complete backups are.
+    // The cache drops the location of completed backups.
     let status = backups.get_opt(goal).await?.and_then(|it| it.status);
     let whose = status.filter(|it| it.is_encrypted()).and_then(|it| it.cluster);
     let words = whose.map(|whose| ["--opens", goal, "--opens-of", &whose].map(str::to_owned));

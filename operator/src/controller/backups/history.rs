@@ -1,7 +1,7 @@
-//! Replaces a backup pod that has waited through a quorum recovery.
+//! Fails a backup pod that is still pending after a quorum recovery, so that it is replaced.
 //!
-//! The pod's arguments name the cluster's history. If it started late, it would store new data as part of the old history, and a
-//! restore of the latest state would prefer an older backup with a higher revision.
+//! The pod's arguments contain the recovery count. If it started late, it would store new data under the old count, and
+//! a restore of the latest state would prefer an older backup with a higher revision.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -12,7 +12,7 @@ use crate::{
     observe::{AgentPod, AgentState, agent_pod},
 };
 
-/// The annotation of a backup pod with the cluster's number of quorum recoveries when the pod was created. Absent for 0.
+/// Backup pod annotation with the cluster's number of quorum recoveries at pod creation. Absent for 0.
 const RECOVERIES: &str = "etcd.etcd.io/recoveries";
 
 pub(super) fn recoveries(cluster: &EtcdCluster) -> u32 {
@@ -25,7 +25,7 @@ pub(super) fn record(pod: &mut Value, cluster: &EtcdCluster) {
     }
 }
 
-/// The state of a backup pod. One from before a quorum recovery that has not started counts as failed.
+/// Returns the state of a backup pod. A pod that predates a quorum recovery and is still pending counts as failed.
 pub(super) fn view(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
     let mut view = agent_pod(pod);
     let recorded = pod.annotations().get(RECOVERIES).and_then(|it| it.parse().ok()).unwrap_or(0);

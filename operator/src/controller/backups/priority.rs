@@ -1,4 +1,5 @@
-//! Lets a requested backup go before scheduled ones, which would starve it when backups take longer than the schedule's period.
+//! Gives on-demand backups priority over scheduled ones, which would starve them when backups take longer than the
+//! schedule's period.
 
 use std::{
     collections::BTreeMap,
@@ -8,15 +9,16 @@ use std::{
 
 use tokio::time::Instant;
 
-/// A backup that waits for its turn asks again every two seconds. One that has stopped asking holds up no other.
+/// Time after which a waiting backup loses its priority unless it retries. Waiting backups retry every 2 s.
 const ASKS_WITHIN: Duration = Duration::from_secs(10);
 
-/// For each cluster, by namespace and name: the requested backup that last asked for its turn, and when.
+/// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.
 #[derive(Default)]
 pub(in crate::controller) struct Priority(Mutex<BTreeMap<[String; 2], (String, Instant)>>);
 
 impl Priority {
-    /// Records that a backup wants to start. For a scheduled one, fails with the name of the backup that goes first.
+    /// Records that an on-demand backup wants to start. For a scheduled backup, fails with the name of a waiting
+    /// on-demand one.
     pub(super) fn ask(
         &self,
         cluster: &[String; 2],

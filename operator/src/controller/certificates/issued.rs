@@ -1,8 +1,7 @@
-//! A certificate that cert-manager has signed for the members.
+//! Requests the server certificate from cert-manager, and reports why it is not ready yet.
 //!
-//! Owns: asking for it, and what is told while there is none.
-//! Always holds: cert-manager renews it. Its Secret is read and checked like one that the user brings, and never
-//! written.
+//! Invariants: cert-manager renews the certificate. The operator validates its Secret like a user-provided one and
+//! never writes it.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
@@ -17,7 +16,7 @@ use crate::{
     tls::ExternalCertificate,
 };
 
-/// What cert-manager is asked for.
+/// The spec of a cert-manager `Certificate`, as untyped fields.
 #[derive(CustomResource, Serialize, Deserialize, Clone, Debug)]
 #[kube(
     group = "cert-manager.io",
@@ -55,21 +54,21 @@ impl CertificateStatus {
     }
 }
 
-/// Issuers that need longer have to be looked after.
+/// Time after which a certificate that is still pending is reported as a problem.
 const SIGNED_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
-/// How it stands with the certificate.
+/// The result of obtaining an externally signed server certificate.
 pub(super) struct Issued {
-    /// What can be used, or why nothing can.
+    /// The usable certificate, or the reason why there is none.
     pub(super) own: Result<ExternalCertificate, String>,
-    /// Whether another one will be there soon.
+    /// Whether cert-manager is expected to issue a new certificate soon.
     pub(super) is_awaited: bool,
-    /// Why it is not, beside one that can be used until then.
+    /// The reason why issuance is overdue. The previous certificate may still be usable.
     pub(super) trouble: Option<String>,
 }
 
 impl Issued {
-    /// The user has brought it himself.
+    /// Wraps a certificate from a user-provided Secret, for which no issuance is pending.
     pub(super) fn of_user(own: Result<ExternalCertificate, String>) -> Self {
         Self { own, is_awaited: false, trouble: None }
     }
@@ -80,15 +79,15 @@ impl Issued {
 }
 
 impl Look<'_> {
-    /// Has cert-manager sign a certificate, and reads it.
+    /// Requests a certificate from cert-manager and reads its Secret.
     pub(super) async fn issued(&self, issuer: &IssuerReference) -> Result<Issued, Trouble> {
         let certificate = match self.asked_for(issuer).await {
             Ok(certificate) => certificate,
             Err(Trouble::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
-                let why = "cert-manager is not installed, whose issuer spec.tls.issuerRef names";
+                let why = "spec.tls.issuerRef is set, but cert-manager is not installed";
                 return Ok(Issued::refused(why.to_owned()));
             }
-            // Members go on with what they have.
+            // Members keep their current certificate.
             Err(Trouble::Refused(why)) => return Ok(Issued::refused(why)),
             Err(trouble) => return Err(trouble),
         };
@@ -99,9 +98,10 @@ impl Look<'_> {
         let pending = issuing.or(unready);
         let waited = pending.and_then(|it| Some(self.now().duration_since(it.since?)));
         let IssuerReference { kind, name: signer, .. } = issuer;
-        let said = pending.map_or("it has not answered", |it| it.message.as_str());
+        let said = pending.map_or("no status reported", |it| it.message.as_str());
         let why = format!(
-            "cert-manager has not signed Certificate {name} for {kind} {signer} yet: {said}; `kubectl describe certificaterequests` tells more"
+            "cert-manager has not signed Certificate {name} for {kind} {signer} yet: {said}; \
+             see `kubectl describe certificaterequests`"
         );
         let secret = self.api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();
@@ -113,7 +113,7 @@ impl Look<'_> {
         })
     }
 
-    /// The Certificate as it is after it was made to say what is wanted; None right after it was written.
+    /// Creates or updates the `Certificate`. Returns it if it was already up to date, or `None` after a write.
     async fn asked_for(&self, issuer: &IssuerReference) -> Result<Option<Certificate>, Trouble> {
         let wanted = render::certificate(self.desired, issuer, &self.names());
         let kept = self.ours::<Certificate>(&self.desired.identity.server_certificate()).await?;

@@ -1,7 +1,6 @@
-//! Secrets of applications that somebody has deleted.
+//! Detects deleted client Secrets between full certificate reconciles.
 //!
-//! Owns: noticing it between two looks at certificates.
-//! Always holds: no content is read, and nothing is asked of etcd: the API server answers from its memory.
+//! Reads only metadata, which the API server serves from its watch cache.
 
 use std::sync::Arc;
 
@@ -16,7 +15,7 @@ use crate::{
     resources::tls::user_secret,
 };
 
-/// Whether a Secret is gone that applications mount: their pods do not start without it.
+/// Whether a client Secret has been deleted. Application pods that mount it cannot start without it.
 pub(super) async fn is_any_missing(
     cluster: &EtcdCluster,
     context: &Context,

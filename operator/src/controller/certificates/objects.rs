@@ -1,8 +1,7 @@
-//! The objects that hold certificates.
+//! Reads and writes the Kubernetes objects that hold certificates.
 //!
-//! Owns: reading and writing them.
-//! Always holds: an object of somebody else is neither read nor written. Each write is a change of exactly what was
-//! seen.
+//! Invariants: objects that the operator does not own are never used or modified. Every update has the observed UID and
+//! `resourceVersion` as preconditions.
 
 use std::borrow::Cow;
 
@@ -28,7 +27,7 @@ impl Look<'_> {
         Api::namespaced(self.context.backend.kube.clone(), namespace)
     }
 
-    /// An object of the cluster, if it is there.
+    /// Gets an object if it exists. Fails if the cluster does not own it.
     pub(super) async fn ours<K>(&self, name: &str) -> Result<Option<K>, Trouble>
     where
         K: Namespaced,
@@ -38,7 +37,7 @@ impl Look<'_> {
         self.owned_by(name, kind, cluster, uid).await
     }
 
-    /// An object that belongs to this one, if it is there.
+    /// Gets an object if it exists. Fails if it does not belong to the given owner.
     pub(super) async fn owned_by<K>(
         &self,
         name: &str,
@@ -58,15 +57,15 @@ impl Look<'_> {
         let kind = K::kind(&());
         let mut owners = found.owner_references().iter();
         if owners.any(|it| it.kind == owner_kind && it.name == owner) {
-            // Of an earlier one of that name: Kubernetes is about to delete it.
+            // It belongs to an earlier owner of the same name, so garbage collection is about to delete it.
             return Err(Trouble::Changed(format!("{kind} {name}")));
         }
         Err(Trouble::Refused(format!(
-            "{kind} {name} is there already and not the operator's: rename or delete it"
+            "{kind} {name} already exists and is not owned by the operator: rename or delete it"
         )))
     }
 
-    /// Makes an object, or changes exactly the one that was seen.
+    /// Creates the object, or updates it if it has not changed since `seen` was read.
     pub(super) async fn put<K>(&self, seen: Option<&K>, wanted: Value) -> Result<(), Trouble>
     where
         K: Namespaced,
@@ -85,7 +84,7 @@ impl Look<'_> {
         Ok(())
     }
 
-    /// Writes a Secret if it has other data; says whether it had.
+    /// Writes a Secret if its data differs, and returns whether it did.
     pub(super) async fn put_data(
         &self,
         seen: Option<&Secret>,

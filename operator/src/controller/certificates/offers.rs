@@ -1,8 +1,6 @@
-//! Handing out what is in use.
+//! Publishes the current certificates: the trusted-CA ConfigMap for members, and the Secrets for clients and EtcdUsers.
 //!
-//! Owns: whom members trust, and with what users connect.
-//! Always holds: a user who cannot get a certificate holds nobody else up.
-//! Deliberately does not know: what comes next; see [`InUse`].
+//! Invariants: a user who cannot get a certificate does not block the others.
 
 use std::collections::BTreeMap;
 
@@ -17,17 +15,17 @@ use crate::{
     tls::{InUse, Signers},
 };
 
-/// What became of handing certificates out.
+/// The result of publishing certificates.
 #[derive(Default)]
 pub(super) struct Offered {
-    /// Whether clients read something else from now on.
+    /// Whether the content of a client Secret changed.
     pub(super) is_news: bool,
-    /// Users who get none, and why.
+    /// Users who did not get a certificate, each with the reason.
     pub(super) without: BTreeMap<String, String>,
 }
 
 impl Look<'_> {
-    /// Hands out what is in use: whom members trust, and with what users connect.
+    /// Publishes the trusted-CA ConfigMap, the shared client Secret and the Secret of each EtcdUser.
     pub(super) async fn offer(&self, next: &InUse, signers: &Signers) -> Result<Offered, Trouble> {
         let (desired, identity) = (self.desired, &self.desired.identity);
         self.offer_to_members(next).await?;
@@ -38,7 +36,7 @@ impl Look<'_> {
         let wanted = render::for_clients(desired, next, nameless.as_ref());
         self.put_data(for_clients.as_ref(), wanted).await?;
         let mut offered = Offered {
-            // Nobody goes by the second certificate when the first one changes.
+            // A change of only the certificate without a common name does not count.
             is_news: for_clients.is_none_or(|it| json!(it.data) != known["data"]),
             ..Offered::default()
         };
@@ -49,9 +47,9 @@ impl Look<'_> {
                 Err(Trouble::Refused(why)) => {
                     offered.without.insert(user.name_any(), why);
                 }
-                // Nobody but this user waits for it.
+                // The conflict affects only this user.
                 Err(Trouble::Changed(object)) => {
-                    let why = format!("{object} is being changed by somebody else");
+                    let why = format!("{object} was modified concurrently");
                     offered.without.insert(user.name_any(), why);
                 }
                 Err(other) => return Err(other),
@@ -68,7 +66,7 @@ impl Look<'_> {
         Ok(())
     }
 
-    /// Hands a user his own certificate; says whether that is another one than before.
+    /// Writes the Secret with a user's client certificate, and returns whether it changed.
     async fn offer_to(
         &self,
         user: &EtcdUser,
@@ -81,7 +79,8 @@ impl Look<'_> {
         let has = kept.as_ref().and_then(render::read_user);
         let pair = in_use.of_user(&user.name_any(), has, signers, self.now())?;
         let pair = pair.ok_or_else(|| {
-            let why = "the cluster is about to get another authority: its certificate comes then";
+            let why = "the cluster's CA is about to be replaced: the user's certificate will be \
+                 issued afterwards";
             Trouble::Refused(why.to_owned())
         })?;
         let wanted = render::for_user(self.desired, user, &pair, in_use);

@@ -1,8 +1,6 @@
-//! What comes after the certificates that are in use.
+//! Computes the next certificate rotation step, and checks the members' certificates before a CA is removed from trust.
 //!
-//! Owns: asking members what they show, before anybody is trusted no more.
-//! Always holds: a member that nobody reaches counts as one that shows the old ones: it may come back with them.
-//! Deliberately does not know: the order of changes; see [`InUse::next`].
+//! Invariants: an unreachable member is assumed to present its old certificates, because it may come back with them.
 
 use futures::future::join_all;
 use tokio::time::timeout;
@@ -16,7 +14,7 @@ use crate::{
 };
 
 impl Look<'_> {
-    /// What comes after this. An authority is trusted for as long as a member shows what it has signed.
+    /// Returns the next rotation state. A CA stays trusted while any member presents a certificate that it signed.
     pub(super) async fn after(
         &self,
         before: &InUse,
@@ -31,7 +29,7 @@ impl Look<'_> {
         before.next_with(&wanted, others)
     }
 
-    /// Whether those who trust no others than these accept all that members show.
+    /// Whether every member's client and peer certificates verify against only the CAs in `next`.
     async fn all_pass_with(&self, next: &InUse) -> Result<bool, TlsFailed> {
         let (server, names) = (&next.server.certificate, self.names_of_clients());
         let client = TlsClient::of_server(&next.authorities, Some(&next.operator), server, &names)?;
