@@ -1,9 +1,7 @@
-//! The resources: what users write and what they read back.
+//! The custom resource types (`EtcdCluster`, `EtcdBackup` and `EtcdUser`) and the CRDs generated from them.
 //!
-//! Owns: the Rust types from which the CRDs are generated, and the generated CRDs.
-//! Always holds: the types say what may be written, and the operator holds input against that. The API server is
-//! given a schema that refuses next to nothing ([`open`]).
-//! Deliberately does not know: how any of it is brought about.
+//! Invariants: the operator validates input against these types. The API server gets a permissive schema that rejects
+//! almost nothing (see [`open`]).
 
 mod backup;
 mod backup_options;
@@ -73,9 +71,9 @@ pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
 pub use user::{Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, user_crd};
 pub(crate) use workload_identity::google_audiences;
 
-/// The annotation of the CRD by which a newer one is known.
+/// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
-/// Goes up with every change of the CRD.
+/// The revision of the CRD schemas. Increment it with every CRD change.
 pub(crate) const CRD_REVISION: u32 = 27;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
@@ -90,8 +88,8 @@ pub fn crds() -> [CustomResourceDefinition; 3] {
     [crd(), backup_crd(), user_crd()]
 }
 
-/// Whoever deletes a definition deletes every object of its kind, so tools that prune what they do not find in
-/// a manifest any more are told to leave it.
+/// Adds the operator's annotations to `crd` and makes its schema permissive. The annotations stop Argo CD, Flux and
+/// Helm from pruning the CRD, which would delete every object of its kind.
 fn definition(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let annotations = [
         (CRD_REVISION_ANNOTATION, CRD_REVISION.to_string().as_str()),
@@ -104,7 +102,7 @@ fn definition(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     open::open(crd)
 }
 
-/// What may be written into the spec of each resource, in the order of [`crds`], which refuse less.
+/// Returns the strict `spec` schema of each resource, in the order of [`crds`]. The installed CRDs are more permissive.
 #[must_use]
 pub fn specs() -> [Value; 3] {
     [EtcdCluster::crd(), EtcdBackup::crd(), EtcdUser::crd()].map(|crd| {
@@ -113,7 +111,7 @@ pub fn specs() -> [Value; 3] {
     })
 }
 
-/// What the operator notes down while it reads is no part of an object.
+/// A `skip_serializing_if` predicate for internal fields that are set during deserialization and never serialized.
 fn is_not_written<T>(_: &T) -> bool {
     true
 }

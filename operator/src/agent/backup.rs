@@ -1,11 +1,9 @@
-//! Making a backup.
+//! Takes a full backup: does a linearizable read, downloads and inspects the snapshot, uploads it, writes the manifest,
+//! and prunes expired backups.
 //!
-//! Owns: the order: a read that needs the leader, the snapshot, a look into it, the upload, the manifest, and then what
-//! is not to be kept any longer.
-//! Always holds: everything that was acknowledged before the agent began is in the backup: the member that is
-//! read has confirmed it with a majority. The manifest is written last. A backup that is in the store already is not
-//! made again, and one of another cluster is taken for this one only where the name promises no other.
-//! Deliberately does not know: who chose the member, and when the next backup is due.
+//! Invariants: the backup contains every write that was acknowledged before the agent started. The manifest is written
+//! last. A backup that is already in the store is not taken again. Another cluster's backup is reused only if the
+//! request cannot mean a new one.
 
 use std::sync::Arc;
 
@@ -33,78 +31,84 @@ use crate::{
     tls::TlsFailed,
 };
 
-/// Why there is no backup.
+/// An error while taking a full backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupFailed {
-    /// The store cannot be used.
+    /// The backup store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreFailed),
-    /// It does not tell what it has.
+    /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] Unknown),
-    /// Which one this is cannot be told.
+    /// Several earlier clusters have a backup with this name.
     #[error(
-        "the store has several backups of this name: {}. To make another one, choose another name", list(.0)
+        "the store has several backups with this name: {}. To take a new backup, choose another \
+         name", list(.0)
     )]
     Several(Vec<Stored>),
-    /// It may be this one or not.
+    /// An earlier cluster has a backup with this name, and it is unclear whether the user means that one or a new one.
     #[error(
-        "an earlier cluster of this name has such a backup: {0}. For one of what is there now, choose another name. To restore the earlier one, name it and its cluster in spec.bootstrap.restore of a new cluster"
+        "an earlier cluster with this name already has a backup with this name: {0}. To back up \
+         the current data, choose another name. To restore the earlier backup, reference it and \
+         its cluster in spec.bootstrap.restore of a new cluster"
     )]
     Unclear(Box<Stored>),
-    /// It has data of before this cluster, and cannot be made of it.
+    /// The EtcdBackup refers to data that predates this cluster, and the store does not have that backup.
     #[error(
-        "this EtcdBackup is a copy: it has data of before this cluster, is not made anew, and is not in the store as a backup of {0}. Its data may be where the copy is from: restore it with the store, prefix, namespace and name of the cluster that it was made of, in spec.bootstrap.restore of a new cluster"
+        "this EtcdBackup is a copy that predates the cluster, so it cannot be taken again, and \
+         the store has no such backup of {0}. To restore it, set the original cluster's store, \
+         prefix, namespace and name in spec.bootstrap.restore of a new cluster"
     )]
     NotFound(String),
-    /// It is not known for whom to encrypt.
+    /// The `age` recipients are invalid.
     #[error(transparent)]
     Recipients(#[from] RecipientsRefused),
-    /// The certificates cannot be used.
+    /// The TLS certificates for etcd are invalid.
     #[error(transparent)]
     Tls(#[from] TlsFailed),
     /// The member cannot be reached.
     #[error("failed to reach member {0}")]
     Unreachable(String, #[source] Box<etcd_client::Error>),
-    /// It knows no leader, or refuses.
-    #[error("member {0} cannot confirm a read with the others")]
+    /// The member has no leader, or rejected the request.
+    #[error("member {0} cannot serve a linearizable read")]
     Behind(String, #[source] CallFailed),
-    /// The snapshot did not come.
+    /// The snapshot download failed.
     #[error("failed to read a snapshot from member {0}")]
     Snapshot(String, #[source] SnapshotFailed),
-    /// What came is not what etcd writes.
-    #[error("failed to read what member {0} has sent")]
+    /// The snapshot is not a valid etcd database.
+    #[error("failed to parse the snapshot from member {0}")]
     Unreadable(String, #[source] Unreadable),
-    /// It lacks what was confirmed.
-    #[error("member {member} has sent revision {sent} after it had confirmed {confirmed}")]
+    /// The snapshot is older than the revision that the linearizable read returned.
+    #[error(
+        "member {member} sent a snapshot at revision {sent}, although it had already confirmed \
+         revision {confirmed}"
+    )]
     Older {
-        /// Its name.
         member: String,
         /// The last revision in the snapshot.
         sent: i64,
-        /// The revision of a majority.
+        /// The revision that the linearizable read returned.
         confirmed: i64,
     },
-    /// Whoever stops for the moment that he wants back would not get it.
+    /// The store cannot restore the target of the in-place restore that follows this backup.
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchFailed>),
-    /// The same for want of a key, whatever has become of this backup.
+    /// No decryption key matches the restore target. Reported whether or not the backup itself succeeded.
     #[error("the backup store cannot restore {0} without the decryption key")]
     NoKey(String, #[source] Box<FetchFailed>),
-    /// There is no memory for it.
-    #[error("failed to pack the snapshot")]
+    /// Compressing or encrypting the snapshot failed.
+    #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),
-    /// The store did not take it.
+    /// The upload to the store failed.
     #[error("failed to store {0}")]
     Upload(String, #[source] object_store::Error),
-    /// The store has something else than it was sent.
-    #[error("the store has {found} bytes of {path} after {sent} were sent")]
+    /// The stored object's size differs from the number of bytes uploaded.
+    #[error("incomplete upload: the store has {found} bytes of {path}, but {sent} were sent")]
     Cut {
-        /// The file.
         path: String,
-        /// Its size in the store.
+        /// The object's size in the store, in bytes.
         found: u64,
-        /// Its size.
+        /// The number of bytes uploaded.
         sent: u64,
     },
 }
@@ -161,7 +165,7 @@ async fn make(
     let behind = |failed| BackupFailed::Behind(job.member.clone(), failed);
     let confirmed = member.revision().await.map_err(behind)?;
     if let Some(found) = made_already(store, job, confirmed).await? {
-        info!(backup = %found, "the store has it already");
+        info!(backup = %found, "backup already exists in the store");
         return Ok(Done { backup: found.manifest, pruned: Vec::new() });
     }
     let report = member.report().await.map_err(behind)?;
@@ -189,8 +193,8 @@ async fn make(
     })
 }
 
-/// The backup that this EtcdBackup stands for, if it was made before: by a pod whose last words were lost, or for an
-/// EtcdBackup that has come back without its status, beside a cluster that knows nothing of that time.
+/// Returns the backup for this EtcdBackup if the store already has it. That happens if an earlier pod's termination
+/// message was lost, or if the EtcdBackup was recreated without its status, together with its cluster.
 pub(super) async fn made_already(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -198,7 +202,7 @@ pub(super) async fn made_already(
 ) -> Result<Option<Stored>, BackupFailed> {
     let any = super::Name { uid: None, ..job.cluster.clone() };
     let clusters = match by_uid(store, &any, job.store.prefix()).await {
-        // Nothing that is there can be meant.
+        // The request can only mean a new backup, so the listing is not needed.
         Err(Unknown::NotListed(_)) if is_of_now(job) => return Ok(None),
         clusters => clusters?,
     };
@@ -226,36 +230,39 @@ pub(super) async fn made_already(
     }
 }
 
-/// An EtcdBackup that was copied is younger than its backup. So is one that was made anew under a name that is free
-/// again, and whoever made that wants what is there now: as long as the cluster is the same one, and has no less.
+/// Whether `made`, a backup of this cluster with the same name, is the one that `job` requests.
+///
+/// Both a copied EtcdBackup and one that reuses a name are newer than the stored backup. A reused name asks for the
+/// current data, unless the cluster's `revision` is lower than the backup's.
 fn stands_for(job: &BackupJob, revision: i64, made: &Manifest) -> bool {
     let is_known = job.only_found || (made.scheduled && job.keep.is_some());
     let is_copy = made.time < job.time && (is_known || made.revision > revision);
     made.time == job.time || is_copy
 }
 
-/// Another cluster that had this name. One that has it at the same time, elsewhere, is a stranger.
+/// Whether `made` was requested before this cluster was created. This excludes a concurrent cluster with the same name.
 fn is_of_before(job: &BackupJob, made: &Manifest) -> bool {
     made.time < job.cluster_since.unwrap_or(job.time)
 }
 
-/// What a backup is to an EtcdBackup of its name, if another cluster has made it before this one was there.
+/// The relation between a requested backup and a backup with the same name from an earlier cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Earlier {
-    /// The one that it stands for.
+    /// The request refers to the earlier backup.
     Same,
-    /// That, or one whose name is used again. A wrong guess is found out when somebody needs the backup.
+    /// The request may refer to the earlier backup or reuse its name. A wrong guess would only show during a restore.
     Unclear,
-    /// One whose name is used again.
+    /// The request reuses the name for a new backup.
     Other,
 }
 
-/// EtcdBackups that are copied together with their cluster are there by then.
+/// An EtcdBackup that is created within this period after its cluster is assumed to have been copied with it.
 const COPIED_WITHIN: SignedDuration = SignedDuration::from_mins(10);
-/// Whoever rebuilds what was lost has done so by then.
+/// An EtcdBackup that is created more than this long after its cluster is assumed not to be part of a disaster
+/// recovery.
 const REBUILT_WITHIN: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// Whether its name is one for data of now, whatever the store has.
+/// Whether `job` requests a backup of the current data, regardless of the backups already in the store.
 fn is_of_now(job: &BackupJob) -> bool {
     !job.only_found && (job.keep.is_some() || earlier(job) == Earlier::Other)
 }
@@ -272,7 +279,7 @@ fn earlier(job: &BackupJob) -> Earlier {
     }
 }
 
-/// What is in a snapshot.
+/// The key hash and authentication state read from a snapshot.
 struct Content {
     keys: KeyHash,
     authentication: bool,
@@ -322,7 +329,7 @@ mod tests {
 
     use super::*;
 
-    /// A manifest of an EtcdBackup that was made at this hour.
+    /// Returns the manifest of a backup that was requested at `hour`.
     fn made(hour: u32, scheduled: bool) -> Manifest {
         let manifest = json!({
             "format": 1, "name": "b", "cluster": "shop/demo/u", "time": at(hour), "scheduled": scheduled,
@@ -337,7 +344,7 @@ mod tests {
         time.parse().expect("a time")
     }
 
-    /// For an EtcdBackup of noon.
+    /// Returns a job for an EtcdBackup that was requested at noon.
     fn job(is_scheduled: bool) -> BackupJob {
         BackupJob {
             member: String::new(),
@@ -376,10 +383,11 @@ mod tests {
     fn a_name_that_is_used_again_is_a_backup_of_now_unless_the_cluster_has_less() {
         assert!(!is_it(200, &made(8, false)));
         assert!(is_it(1, &made(8, false)));
-        assert!(is_it(200, &made(8, true)), "a time of the schedule");
+        assert!(is_it(200, &made(8, true)), "a scheduled backup's name is never reused");
     }
 
-    /// What becomes of b, so long after its cluster was created, where these clusters have one of that name.
+    /// Requests backup `b` at `age` after the cluster's creation, while each cluster in `has` stores a backup with that
+    /// name. Returns the cluster of the reused backup, `new`, or the error message.
     async fn outcome(age: SignedDuration, only_found: bool, has: &[(&str, u32)]) -> String {
         let store: Arc<dyn ObjectStore> = Arc::new(object_store::memory::InMemory::new());
         for (uid, hour) in has {
@@ -414,9 +422,9 @@ mod tests {
             "{refused}"
         );
         assert_eq!(outcome(much_later, false, &before).await, "new");
-        // Another Kubernetes cluster has the same names, and stores into the same bucket.
+        // Another Kubernetes cluster uses the same names and the same bucket.
         assert_eq!(outcome(later, false, &[("elsewhere", 7)]).await, "new");
-        // The name is in use here.
+        // This cluster already has a backup with the name.
         assert_eq!(outcome(later, false, &[("old", 5), ("u", 8)]).await, "new");
         let several = outcome(soon, false, &[("old", 5), ("older", 4)]).await;
         assert!(
@@ -431,6 +439,6 @@ mod tests {
         assert_eq!(outcome(later, true, &[("old", 5)]).await, "shop/demo/old");
         assert_eq!(outcome(later, true, &[("u", 8)]).await, "shop/demo/u");
         let refused = outcome(later, true, &[]).await;
-        assert!(refused.contains("is not made anew"), "{refused}");
+        assert!(refused.contains("cannot be taken again"), "{refused}");
     }
 }

@@ -1,8 +1,7 @@
-//! The data dir of a member that runs no more.
+//! Restores from the data directory of a stopped member. One agent copies the directory, a sidecar etcd replays its WAL
+//! (see `resources/agent_pod.rs`), and a second agent takes a snapshot from that etcd.
 //!
-//! Owns: copying it to where an etcd reads it with its log, and taking a snapshot from that one.
-//! Always holds: the source is never written to, and one that somebody writes to is none.
-//! Deliberately does not know: how that etcd is started; see `resources/agent_pod.rs`.
+//! Invariants: the source is never modified, and a source that changes during the copy is rejected.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,15 +25,15 @@ use crate::{
     etcd::{CallFailed, MemberClient},
 };
 
-/// The folder that each data dir has.
+/// The subdirectory that every etcd data directory contains.
 const MEMBER: &str = "member";
 
-/// A log of gigabytes takes its time to be read.
+/// The maximum wait for the sidecar etcd to serve. Replaying a WAL of several gigabytes is slow.
 const SERVES_WITHIN: Duration = Duration::from_secs(30 * 60);
-/// Between two attempts to reach the etcd that reads it.
+/// The delay between attempts to connect to the sidecar etcd.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Copies it into the staging folder.
+/// Copies the data directory into the staging directory.
 pub(super) async fn copy(job: &CopyJob, context: &AgentContext) -> Result<Done, FetchFailed> {
     let staging = (context.folder)(&job.staging).map_err(StoreFailed::Unusable)?;
     let candidates = paths(&job.store, &job.folder);
@@ -83,7 +82,7 @@ async fn list(store: &Arc<dyn ObjectStore>, folder: &Path) -> Result<Vec<ObjectM
     Ok(files)
 }
 
-/// Has what the etcd beside this program serves in the staging folder, as it was asked for.
+/// Takes a snapshot from the sidecar etcd into the staging directory and applies `edit` to it.
 pub(super) async fn fetch(
     job: &FetchJob,
     folder: &str,

@@ -1,10 +1,9 @@
-//! Fetching a backup for a new cluster.
+//! Downloads and verifies a backup, rewrites it to the requested revisions, and frees space for it on the member's
+//! volume. `etcdutl` then builds the data directory from the result.
 //!
-//! Owns: checking it, making room for it, and having it end and begin at the revisions that are asked for.
-//! Always holds: what comes from the store has the checksum that its manifest names, and what is left in the staging
-//! folder has the one that `etcdutl` looks for. Nothing in the store is changed, and nothing on the volume goes before
-//! what takes its place is there, whole.
-//! Deliberately does not know: how a data dir is made of it; etcd's own program does that.
+//! Invariants: the download matches the checksum in its manifest, and the staged snapshot has the checksum that
+//! `etcdutl` expects. The store is never modified. Nothing on the volume is deleted before its replacement is fully
+//! staged.
 
 use std::sync::Arc;
 
@@ -32,110 +31,115 @@ use crate::{
     version::TooNew,
 };
 
-/// Why there is nothing to begin with.
+/// An error while fetching a backup for a restore.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchFailed {
-    /// The store cannot be used.
+    /// The backup store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreFailed),
-    /// It does not tell what it has.
+    /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] Unknown),
-    /// It does not answer, or refuses.
+    /// A read from the store failed or was denied.
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
-    /// The secret keys cannot be looked at.
+    /// The `age` secret keys cannot be read.
     #[error(transparent)]
     Keys(#[from] KeysUnreadable),
-    /// None of them fits.
-    #[error("failed to open {0}")]
+    /// No secret key decrypts the file.
+    #[error("failed to decrypt {0}")]
     Encrypted(String, #[source] Locked),
-    /// A file is not as it was packed.
-    #[error("failed to unpack {0}")]
+    /// A compressed or encrypted file is corrupt or truncated.
+    #[error("failed to decrypt or decompress {0}")]
     Unpack(String, #[source] UnpackFailed),
-    /// There is no such backup.
+    /// The store has no backup with the requested name.
     #[error("there is no backup {name} of {cluster} in the store{}", told(.others))]
     NotFound {
-        /// Its name.
         name: String,
-        /// Whose it was to be.
+        /// The cluster whose backups were searched.
         cluster: String,
-        /// Names of some that there are.
+        /// The names of the newest backups that do exist.
         others: Vec<String>,
     },
-    /// Several clusters had this name, and each has one.
+    /// Several clusters had this name, and each has a matching backup.
     #[error(
-        "several clusters were called {cluster}, and each has such a backup: {}. Name the cluster whose backup is meant with its UID, as it stands here", list(.found)
+        "several clusters named {cluster} have a matching backup: {}. Select one by giving the \
+         cluster as NAMESPACE/NAME/UID, as listed", list(.found)
     )]
     Several {
-        /// The name that they had.
+        /// The name that the clusters share.
         cluster: String,
-        /// The backup of each.
+        /// The matching backup of each cluster.
         found: Vec<Stored>,
     },
-    /// No backup goes back to a moment, and no log.
-    #[error("{} is in no backup of {cluster}{nearest}: there are {}", what(*.to), list(.others))]
+    /// Neither a backup nor the change log covers the restore target.
+    #[error("{} is not covered by any backup of {cluster}{nearest}; available backups: {}", what(*.to), list(.others))]
     NoMoment {
-        /// The moment.
+        /// The requested restore target.
         to: Moment,
-        /// Whose it was to be.
+        /// The cluster whose backups were searched.
         cluster: String,
-        /// What there is instead.
+        /// The nearest revisions that can be restored.
         nearest: Nearest,
-        /// The newest ones that there are.
+        /// The newest backups in the store.
         others: Vec<Stored>,
     },
     /// The store lacks an object that the latest state needs.
     #[error(transparent)]
     Incomplete(#[from] Incomplete),
-    /// A file of the log cannot be used.
-    #[error("failed to read {0}, a part of the log")]
+    /// A change log file is unreadable.
+    #[error("failed to read change log file {0}")]
     Log(String, #[source] Unreadable),
-    /// etcd does not go back behind a version.
+    /// The backup was taken by a newer minor version of etcd than the one that would restore it.
     #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
     Version(String, TooNew),
-    /// Only a log knows times.
-    #[error("a file says nothing of {0}: name a revision to go back to")]
+    /// The restore target is a time, but a raw snapshot has no timestamps.
+    #[error(
+        "cannot restore a snapshot file to {0}, because it has no timestamps: specify a \
+         revision instead"
+    )]
     NoTimes(Timestamp),
-    /// It is no backup of ours, and none of etcd's either.
+    /// The raw snapshot or data directory is missing or unusable.
     #[error(transparent)]
     Unfit(#[from] Unfit),
-    /// Something else has that name.
+    /// The file is not a valid etcd database.
     #[error("failed to read the database in {0}")]
     Unreadable(String, #[source] database::Unreadable),
-    /// etcd would take no writes.
+    /// The database exceeds the backend quota, so etcd would reject all writes.
     #[error(
         "the data of {name} takes {} MiB and the quota is {} MiB: raise spec.options.quotaBackendBytes, or spec.storage.size if that is not set", size >> 20, quota >> 20
     )]
     Quota {
-        /// Its name.
+        /// The name of the backup.
         name: String,
-        /// Bytes.
+        /// The database size in bytes.
         size: u64,
-        /// Bytes.
+        /// The backend quota in bytes.
         quota: u64,
     },
-    /// Nobody could log in.
+    /// The backup has etcd authentication enabled, but the new cluster's clients would have no certificates.
     #[error("backup {} {WANTS_CERTIFICATES}", .0)]
     Authentication(String),
-    /// It is not what was stored.
-    #[error("backup {0} is damaged")]
+    /// The snapshot does not match its checksum.
+    #[error("backup {0} is corrupt")]
     Damaged(String, #[source] SnapshotFailed),
-    /// It cannot be changed as it was asked for.
+    /// Rewriting the snapshot to the requested revisions failed.
     #[error("failed to prepare backup {0}")]
     Rewrite(String, #[source] RewriteFailed),
-    /// The etcd that was to read a data dir does not serve.
-    #[error("etcd does not serve the data of {0}: `kubectl logs POD -c etcd` says why")]
+    /// The sidecar etcd that reads a copied data directory did not start serving.
+    #[error("etcd did not start serving data directory {0}: check `kubectl logs POD -c etcd`")]
     NotServed(String, #[source] Box<CallFailed>),
-    /// It asks for a login.
+    /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
     #[error(
-        "{0} has etcd's authentication on, so that nobody can have its log read: name its file `member/snap/db` as spec.bootstrap.restore.file, which may lack the last writes"
+        "data directory {0} has etcd authentication enabled, so it cannot be restored with its \
+         WAL: set spec.bootstrap.restore.file to its `member/snap/db` file instead, which may \
+         lack the last writes"
     )]
     Locked(String),
-    /// It served, and broke off.
-    #[error("failed to read what is in {0}")]
+    /// The snapshot download from the sidecar etcd failed.
+    #[error("failed to take a snapshot of data directory {0}")]
     NotRead(String, #[source] SnapshotFailed),
-    /// The volume or the staging folder does not take it.
+    /// A write to the member's volume or the staging directory failed.
     #[error("failed to write to {0}")]
     Write(String, #[source] object_store::Error),
 }
@@ -149,32 +153,33 @@ impl FetchFailed {
         }
     }
 
-    /// The same, with the keys that would do.
+    /// Adds the backup's name and recipients to a decryption error. Other errors are returned unchanged.
     pub(super) fn of_backup(self, backup: &Manifest) -> Self {
         let Self::Encrypted(_, why) = self else { return self };
         let keys = backup.recipients.join(" or ");
-        Self::Encrypted(format!("backup {} (for {keys})", backup.name), why)
+        Self::Encrypted(format!("backup {} (recipients: {keys})", backup.name), why)
     }
 }
 
-/// What is said of a backup with users, for a cluster whose clients have no certificates.
-pub(crate) const WANTS_CERTIFICATES: &str = "has etcd's authentication on, and nobody could log in: set spec.tls, so that clients have certificates";
+/// Message fragment for restoring a backup with etcd authentication into a cluster without client certificates.
+pub(crate) const WANTS_CERTIFICATES: &str = "has etcd authentication enabled, so no client could log in: set spec.tls to give clients \
+     certificates";
 
 fn told(names: &[String]) -> String {
     match names {
-        [] => ": there is none at all".to_owned(),
-        names => format!(", but there are {}", names.join(", ")),
+        [] => ", and the cluster has no other backups".to_owned(),
+        names => format!("; available backups: {}", names.join(", ")),
     }
 }
 
 fn what(moment: Moment) -> String {
     match moment {
         Moment::Revision(revision) => format!("revision {revision}"),
-        Moment::Time(time) => format!("what there was at {time}"),
+        Moment::Time(time) => format!("the state at {time}"),
     }
 }
 
-/// What comes from the store, where something is to be changed in it.
+/// The staging file name of a downloaded snapshot that still has to be rewritten.
 pub(super) const FETCHED: &str = "fetched.db";
 
 pub(super) async fn fetch(job: &FetchJob, context: &AgentContext) -> Result<Success, FetchFailed> {
@@ -204,7 +209,7 @@ pub(super) async fn fetch(job: &FetchJob, context: &AgentContext) -> Result<Succ
     Ok(Success { done: make_room(job, backup, &staging, context).await?, reached: Some(reached) })
 }
 
-/// Empties the folder of the new member, once all that it needs has come.
+/// Checks the quota and empties the new member's data directory. Call it only once the snapshot is fully staged.
 async fn make_room(
     job: &FetchJob,
     backup: Manifest,
@@ -213,8 +218,8 @@ async fn make_room(
 ) -> Result<Done, FetchFailed> {
     let volume = (context.folder)(&job.volume).map_err(StoreFailed::Unusable)?;
     check_quota(job, staging, &backup.name).await?;
-    // The staging folder is on another disk. Only what comes next needs the room, and what is there may be the last copy
-    // if this one had not come.
+    // The staging directory is on another disk, so only `etcdutl` needs the space. Had the download failed, the old
+    // data might have been the last copy.
     for dir in [&job.data_dir].into_iter().chain(&job.backed_up) {
         clear(&volume, dir).await?;
     }
@@ -222,7 +227,7 @@ async fn make_room(
     Ok(Done { backup: Manifest { name, ..backup }, pruned: Vec::new() })
 }
 
-/// Has a backup of ours in the staging folder, as it was asked for.
+/// Downloads a backup taken by the operator into the staging directory and rewrites it to the requested revisions.
 async fn of_cluster(
     job: &FetchJob,
     cluster: &Name,
@@ -263,11 +268,11 @@ async fn of_cluster(
     Ok((stored.manifest, reached))
 }
 
-/// Files of a log that are fetched side by side, and how much of each is in memory.
+/// The number of change log files that are downloaded concurrently, and the buffer size for each.
 pub(super) const AT_ONCE: usize = 8;
 const PART: usize = 1 << 20;
 
-/// Has files of a log in the staging folder, decrypted: they are read twice.
+/// Downloads and decrypts change log files into the staging directory, because the rewrite reads them twice.
 async fn bring_log(
     store: &Arc<dyn ObjectStore>,
     files: Vec<Path>,
@@ -275,7 +280,7 @@ async fn bring_log(
     staging: &Arc<dyn ObjectStore>,
 ) -> Result<Vec<Path>, FetchFailed> {
     if !files.is_empty() {
-        info!(files = files.len(), "fetching the log");
+        info!(files = files.len(), "fetching the change log");
     }
     let bring = async |(number, from): (usize, Path)| {
         let to = Path::from(LOG).join(number.to_string());
@@ -296,7 +301,7 @@ async fn bring_log(
     stream::iter(files.into_iter().enumerate()).map(bring).buffered(AT_ONCE).try_collect().await
 }
 
-/// A database that is larger than the quota takes no writes, and nobody sees that before the first one.
+/// Fails if the staged database exceeds the backend quota, which would otherwise only show at the first write.
 async fn check_quota(
     job: &FetchJob,
     staging: &Arc<dyn ObjectStore>,
@@ -313,8 +318,8 @@ async fn check_quota(
     Err(FetchFailed::Quota { name: name.to_owned(), size, quota })
 }
 
-/// What an earlier try has left: etcd's program refuses to write into a folder that has something in it. No
-/// member has ever run there, or nobody would fetch anything for it.
+/// Deletes all files in `data_dir`, such as those of an earlier attempt, because `etcdutl` requires an empty directory.
+/// A backup is only fetched for a directory in which no member has run.
 async fn clear(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Result<(), FetchFailed> {
     let folder = Path::from(data_dir);
     let cleared = async {
@@ -328,7 +333,8 @@ async fn clear(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Result<(), Fetc
     cleared.await.map_err(failed)
 }
 
-/// Unpacks a file into the staging folder as `name`, if `judge` accepts what its checksum says.
+/// Downloads, decrypts and decompresses `from` into the staging directory as `name`. Keeps the file only if `judge`
+/// accepts the result of the checksum verification.
 pub(super) async fn copy<T>(
     store: &Arc<dyn ObjectStore>,
     from: &Path,
@@ -356,8 +362,8 @@ pub(super) async fn copy<T>(
     snapshot::close(writer, copied).await.map_err(written)?
 }
 
-/// Makes the snapshot that is to be restored out of the one that was fetched, and of files of the log that go on from a
-/// revision of it.
+/// Rewrites the downloaded snapshot into the one to restore, and deletes the inputs. `log` holds the snapshot's
+/// revision and the change log files to replay after it.
 pub(super) async fn change(
     staging: &Arc<dyn ObjectStore>,
     edit: Edit,
@@ -375,7 +381,10 @@ pub(super) async fn change(
     };
     let written = changed.await;
     let written = written.map_err(|failed| FetchFailed::Rewrite(name.to_owned(), failed))?;
-    info!(revision = written.revision, "the new cluster begins there");
+    info!(
+        revision = written.revision,
+        "prepared the snapshot; the new cluster starts at this revision"
+    );
     for file in [&from].into_iter().chain(files) {
         let deleted = staging.delete(file).await;
         deleted.map_err(|error| FetchFailed::Write(file.to_string(), error))?;

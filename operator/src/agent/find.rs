@@ -1,9 +1,7 @@
-//! Which backup is meant, and what of the log comes after it.
+//! Resolves a backup name, revision or time to a full backup and the change log files to replay after it.
 //!
-//! Owns: finding both in a store, for a name, a revision or a time.
-//! Always holds: nobody guesses: where several clusters or several lives of one have what is asked for, they are listed. A
-//! revision that is missing is named, with those on both sides that can be had.
-//! Deliberately does not know: what is made of them.
+//! Invariants: if several clusters with the same name match, the error lists them instead of guessing. If a revision
+//! cannot be restored, the error names the nearest ones that can.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -22,28 +20,29 @@ use super::{
 };
 use crate::{moment::Moment, version::EtcdVersion};
 
-/// Whoever follows a cluster notes the time at least every five minutes. Where nobody did, much may have been written since.
+/// The maximum gap between a target time and the last timestamp in the log before it. A running log archiver writes one
+/// at least every five minutes, so a longer gap may hide writes.
 const NOTED_WITHIN: SignedDuration = SignedDuration::from_mins(6);
 
-/// Names that are told when the right one is not there.
+/// The maximum number of backups that an error or result lists.
 const TOLD: usize = 5;
 
-/// What is asked for.
+/// The criteria for selecting a backup to restore.
 #[derive(Clone, Copy)]
 pub(super) struct Wanted<'a> {
     /// Name of a backup, or `latest`.
     pub(super) from: &'a str,
-    /// Whether `latest` is the name of a backup.
+    /// Whether `latest` is a literal backup name.
     pub(super) by_name: bool,
-    /// The moment to go to.
+    /// The revision or time to restore to.
     pub(super) to: Option<Moment>,
-    /// Where the store has everything.
+    /// The path prefix of all objects in the store.
     pub(super) prefix: &'a str,
-    /// The etcd that is to read it. What a later minor release has made is nothing to it.
+    /// The etcd version that will restore the backup. Backups from a later minor version are skipped.
     pub(super) reader: Option<EtcdVersion>,
-    /// Whether the log before the backup is to be proven with it.
+    /// Whether to reach the backup by replaying the log from the previous one, in order to test the log.
     pub(super) through_log: bool,
-    /// Times stand inside of the files of the log.
+    /// The keys that decrypt the log files, whose timestamps are needed to resolve a target time.
     pub(super) keys: &'a Identities,
 }
 
@@ -53,19 +52,19 @@ impl Wanted<'_> {
     }
 }
 
-/// A full backup, and what is to be made of it.
+/// A full backup, with the log files and target revision needed to restore the requested state.
 #[derive(Clone, Debug)]
 pub(super) struct Found {
     pub(super) stored: Stored,
-    /// Files of the log that go on from it.
+    /// The change log files to replay after the backup.
     pub(super) log: Vec<Path>,
-    /// The revision to go to; that of the backup where there is none.
+    /// The target revision. `None` means the backup's own revision.
     pub(super) to: Option<i64>,
-    /// The revision up to which the one that is proven has no history.
+    /// The revision to compact the result to, so that it matches the backup under test.
     pub(super) compact: Option<i64>,
-    /// The result has every write that was acknowledged before this time.
+    /// The result contains every write that was acknowledged before this time.
     pub(super) time: Option<Timestamp>,
-    /// Names of better backups whose snapshots are not in the store.
+    /// The names of backups closer to the target that were skipped because their snapshots are not in the store.
     pub(super) skipped: Vec<String>,
 }
 
@@ -87,7 +86,7 @@ impl Found {
         }
     }
 
-    /// Whether there is a key for each of its files. Only their beginnings are read.
+    /// Checks that `keys` can decrypt the snapshot and every log file. Reads only the file headers.
     pub(super) async fn try_keys(
         &self,
         store: &Arc<dyn ObjectStore>,
@@ -114,7 +113,7 @@ impl From<Stored> for Found {
     }
 }
 
-/// Finds what is asked for, of the only cluster that has it.
+/// Finds the backup and log files that match `wanted`. Fails unless exactly one cluster with this name has a match.
 pub(super) async fn find(
     store: &Arc<dyn ObjectStore>,
     wanted: &Wanted<'_>,
@@ -138,7 +137,7 @@ pub(super) async fn find(
     }
 }
 
-/// What is said where there is no such backup among these.
+/// Builds the error for a search without a match. It lists the newest of the manifests in `files`.
 async fn nothing(
     store: &Arc<dyn ObjectStore>,
     wanted: &Wanted<'_>,
@@ -168,7 +167,7 @@ async fn read_all(store: &Arc<dyn ObjectStore>, files: &[Path]) -> Result<Vec<St
     Ok(found)
 }
 
-/// What a cluster has of what is asked for: more than one where several lives of it have that.
+/// Searches the files of one cluster UID for a match.
 async fn of_one(
     store: &Arc<dyn ObjectStore>,
     wanted: &Wanted<'_>,
@@ -221,8 +220,8 @@ async fn of_one(
     Ok(found.collect())
 }
 
-/// The way to a backup from the one before it, by what was written in between. None where there is no such way, or where
-/// this etcd could not go it.
+/// Returns the backup before `backup` and the log files that lead from it to `backup`. Returns `None` if the log has a
+/// gap, or if no earlier backup is usable with this etcd version and these keys.
 async fn way_to(
     store: &Arc<dyn ObjectStore>,
     wanted: &Wanted<'_>,
@@ -243,7 +242,7 @@ async fn way_to(
         }
         let way =
             Found { compact: Some(of.compact_revision), ..Found::through(stored, files, last) };
-        // A key that was given up since says nothing against this backup.
+        // If the earlier backup's key was retired, test this backup on its own instead of failing.
         let is_of_other_keys = way.stored.manifest.recipients != of.recipients;
         let is_locked = is_of_other_keys
             && matches!(way.try_keys(store, wanted.keys).await, Err(FetchFailed::Encrypted(..)));
@@ -263,14 +262,14 @@ pub(super) fn log_of<'a>(backup: &Stored, log: &'a Log) -> &'a [File] {
     files.map_or(&[], Vec::as_slice)
 }
 
-/// A backup, and everything that was written since.
+/// Selects `stored` and all log files that follow it without a gap.
 pub(super) fn with_rest(stored: Stored, log: &Log) -> Found {
     let revision = stored.manifest.revision;
     let Chain { files, last } = chain(log_of(&stored, log), revision, i64::MAX);
     Found { to: Some(last).filter(|last| *last > revision), ..Found::through(stored, files, last) }
 }
 
-/// The revisions on both sides of one that cannot be had.
+/// The nearest restorable revisions before and after a restore target that cannot be reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Nearest {
     before: Option<i64>,
@@ -291,18 +290,18 @@ impl fmt::Display for Nearest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.before, self.after) {
             (Some(before), Some(after)) => {
-                write!(f, ", the nearest that can be restored are {before} and {after}")
+                write!(f, " (the nearest restorable revisions are {before} and {after})")
             }
             (Some(it), None) | (None, Some(it)) => {
-                write!(f, ", the nearest that can be restored is {it}")
+                write!(f, " (the nearest restorable revision is {it})")
             }
             (None, None) => Ok(()),
         }
     }
 }
 
-/// How to get to a revision. A log knows how long each lease was, so a backup of before is better than one of after that is
-/// taken back.
+/// Selects a backup from which revision `to` can be restored. Prefers replaying the log onto an earlier backup to
+/// rolling back a later one, because the log records lease TTLs.
 fn with_revision(
     mut backups: Vec<Stored>,
     log: &Log,
@@ -320,18 +319,17 @@ fn with_revision(
         }
     }
     if found.len() > 1 {
-        // One that does not say of which life it is says nothing against the others.
+        // Prefer backups that record their history.
         found.remove(&None);
     }
-    // Who goes on from a single member gives numbers once more that were lost with the others. What is meant is the cluster
-    // as it went on.
+    // A quorum recovery reuses the revision numbers of lost writes, so the most recent history wins.
     if let Some(latest) = found.into_values().max_by_key(|it| it.stored.manifest.time) {
         return vec![latest];
     }
     for backup in backups {
         let first = backup.manifest.compact_revision.max(1);
         if backup.manifest.revision >= to && first <= to {
-            // The one that ends closest behind it.
+            // Roll back the first backup after the target.
             return vec![Found { to: Some(to), time: None, ..backup.into() }];
         }
         nearest.see(first, to);
@@ -339,7 +337,8 @@ fn with_revision(
     Vec::new()
 }
 
-/// The last revision of which it is known that it was there at a time, in which history, and when it was noted.
+/// Returns the history that was active at `time`, the last revision known to exist then, and the log timestamp that
+/// shows it.
 async fn revision_at(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,
@@ -357,12 +356,12 @@ async fn revision_at(
     let Some((_, history, files)) = at_that_time else {
         return Ok(None);
     };
-    // What was acknowledged before is in the first file that says so, or in one before it.
+    // Writes acknowledged before `time` are in the first file whose `until` reaches `time`, or in an earlier one.
     let next = files.iter().position(|(span, _)| span.until >= time);
     let next = next.unwrap_or(files.len());
     let mut found: Option<(Timestamp, i64)> = None;
     let mut end = None;
-    // Names of files tell whole seconds, so the one before may end a moment later than its name says.
+    // File names have whole seconds, so the previous file may end slightly later than its name says.
     for (span, file) in &files[next.saturating_sub(2)..files.len().min(next + 1)] {
         let Some(known) = known_at(store, keys, span, file, time).await? else {
             let before = found.map(|(_, revision)| revision);
@@ -384,7 +383,7 @@ async fn revision_at(
     Ok(Some((history, revision, noted)))
 }
 
-/// The last revision in a file, or that before it, that was there at a time for certain, and when that was noted.
+/// Returns the last timestamp in a log file that is not after `time`, and the last revision before that timestamp.
 async fn known_at(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,

@@ -1,8 +1,7 @@
-//! Mounted folders, as pods have them.
+//! Opens mounted directories as object stores, and deletes the partial uploads that killed agents left on a store
+//! volume.
 //!
-//! Owns: that what was stored on a volume is on its disk, and what killed agents have left there.
-//! Always holds: a file that is whole is never touched here.
-//! Deliberately does not know: what is in a file.
+//! Invariants: complete files are never deleted here.
 
 use std::{
     fs::{self, DirEntry, File},
@@ -17,42 +16,43 @@ use tracing::{info, warn};
 
 use super::{BackupJob, Name, STORE_MOUNT, log::LOG};
 
-/// Nobody writes to a file any more that has not changed for this long.
+/// A partial upload that has not been modified for this long is considered abandoned.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
-/// Opens a mounted folder. In that of a store, a file has its name only once it is on the disk.
+/// Opens a mounted directory as an object store. On the store volume, files are fsynced before they get their final
+/// name.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if the directory does not exist.
 pub fn open_folder(path: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
     let is_store = path == STORE_MOUNT;
     Ok(Arc::new(folder(path, is_store)?))
 }
 
 fn folder(path: &str, is_lasting: bool) -> object_store::Result<LocalFileSystem> {
-    // Some file systems write everything down when a file is closed, and refuse to be asked for a folder (SMB).
+    // Some file systems (SMB) flush on close and reject fsync on a directory.
     let can_sync = || File::open(path).and_then(|it| it.sync_all()).is_ok();
     let folder = LocalFileSystem::new_with_prefix(path)?;
     Ok(folder.with_automatic_cleanup(true).with_fsync(is_lasting && can_sync()))
 }
 
 impl BackupJob {
-    /// Deletes from the volume of a store what earlier agents were killed over. No list shows it, so that it would
-    /// fill the volume unseen.
+    /// Deletes the partial uploads of killed agents from the store volume. Object store listings hide them, so they
+    /// would fill the volume unnoticed.
     #[expect(
         clippy::disallowed_methods,
-        reason = "files have the time of the machine, and only real folders are tidied"
+        reason = "file mtimes use the system clock, and only real directories are cleaned up"
     )]
     pub fn tidy_volume(&self) {
         if self.store.volume.is_some()
             && let Err(error) = self.tidy(Path::new(STORE_MOUNT), SystemTime::now())
         {
-            warn!(%error, "failed to look for what earlier agents have left");
+            warn!(%error, "failed to clean up partial uploads of earlier agents");
         }
     }
 
     fn tidy(&self, mount: &Path, now: SystemTime) -> io::Result<()> {
-        // Clusters of one name have a folder each, by their UID.
+        // Clusters with the same name each have a directory named after their UID.
         let of_name = Name { uid: None, ..self.cluster.clone() };
         let of_name = mount.join(of_name.folder(self.store.prefix()).to_string());
         for folder in entries(&of_name)? {
@@ -60,7 +60,7 @@ impl BackupJob {
             let logs = entries(&folder.join(LOG))?.into_iter().map(|it| it.path());
             for folder in logs.chain([folder]) {
                 for file in entries(&folder)?.into_iter().filter(|it| is_left_behind(it, now)) {
-                    info!(path = %file.path().display(), "deleting what an earlier agent has left");
+                    info!(path = %file.path().display(), "deleting a partial upload of an earlier agent");
                     fs::remove_file(file.path())?;
                 }
             }
@@ -81,7 +81,7 @@ fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
     }
 }
 
-/// A file that is on its way has a number behind its name.
+/// Whether `file` is an abandoned partial upload. Partial uploads have a `#NUMBER` suffix.
 fn is_left_behind(file: &DirEntry, now: SystemTime) -> bool {
     let name = file.file_name();
     let is_unfinished = name.to_str().and_then(|it| it.rsplit_once('#'));
@@ -140,7 +140,7 @@ mod tests {
         let written = fs::metadata(mount.path().join(left[1])).and_then(|it| it.modified());
         let now = written.expect("a time");
         job().tidy(mount.path(), now).expect("to tidy");
-        assert!(left.iter().all(exists), "somebody may write to it");
+        assert!(left.iter().all(exists), "a recent upload may still be in progress");
         job().tidy(mount.path(), now + 2 * ABANDONED).expect("to tidy");
         assert!(!left.iter().any(exists));
         assert!(whole.iter().all(exists));
@@ -152,6 +152,6 @@ mod tests {
         let path = mount.path().to_str().expect("a path");
         let told = |is_lasting| format!("{:?}", folder(path, is_lasting).expect("a folder"));
         assert!(told(true).contains("fsync: true"), "{}", told(true));
-        assert!(told(false).contains("fsync: false"), "what is on its way is read once");
+        assert!(told(false).contains("fsync: false"), "staging files need no fsync");
     }
 }

@@ -1,8 +1,6 @@
-//! The way to a store over HTTP.
+//! The HTTP client for backup stores. Adds timeouts and classifies errors as retryable or permanent.
 //!
-//! Owns: requests and their time limits, and which errors are worth another try.
-//! Always holds: whoever asks hears something, also on a connection whose other end is silent.
-//! Deliberately does not know: what stores speak, and how long a request is tried.
+//! Invariants: every request ends with a response or an error, even if the server goes silent.
 
 use std::{
     collections::BTreeMap,
@@ -40,14 +38,14 @@ use super::{
 };
 use crate::{api::STORE_AUTHORITIES_FILE, backend::CONNECT_TIMEOUT, causes::chain};
 
-/// From the first byte of a request to the first one of its answer: a part of a large file on a slow line.
+/// The timeout from the start of a request to the start of its response. Allows for one upload part on a slow link.
 const ANSWER_WITHIN: Duration = Duration::from_secs(120);
-/// Between two pieces of an answer.
+/// The maximum wait between two chunks of a response body.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Nobody has ever answered under a name that is unknown for this long: it is a wrong one.
+/// If the store has never responded and DNS lookups have failed for this long, the host name is assumed to be wrong.
 const UNKNOWN: Duration = Duration::from_secs(30);
 
-/// A client on connections of any kind.
+/// Builds an HTTP client with timeouts on top of `connector`.
 #[must_use]
 pub fn http_client<C>(connector: C) -> HttpClient
 where
@@ -71,36 +69,36 @@ where
     })
 }
 
-/// Why there is no way to any store.
+/// An error while building the HTTP client for a backup store.
 #[derive(Debug, thiserror::Error)]
 pub enum NoHttp {
-    /// The crate for encryption was built without what TLS needs.
-    #[error("failed to prepare TLS")]
+    /// The rustls configuration could not be built.
+    #[error("failed to configure TLS")]
     Tls(#[from] rustls::Error),
-    /// The environment names a proxy that cannot be.
+    /// A proxy environment variable is invalid.
     #[error(transparent)]
     Proxy(#[from] UnknownProxy),
-    /// The Secret's authorities are there and cannot be opened.
-    #[error("failed to open ca.crt of the store's Secret")]
+    /// `ca.crt` in the store's Secret exists but cannot be read.
+    #[error("failed to read ca.crt from the store's Secret")]
     Unreadable(#[source] io::Error),
-    /// They are none.
+    /// `ca.crt` in the store's Secret contains no valid certificate.
     #[error(
-        "ca.crt in the store's Secret is no certificate: store the text that begins with -----BEGIN CERTIFICATE-----"
+        "ca.crt in the store's Secret is not a valid certificate: provide PEM text that begins \
+         with -----BEGIN CERTIFICATE-----"
     )]
     NoAuthority,
 }
 
-/// A client on TCP, with TLS where a URL asks for it, and through a proxy where one of the environment's
-/// variables asks for that. It trusts Mozilla's authorities, those of the machine, or those that `SSL_CERT_FILE`
-/// names, and those of the store's Secret.
+/// Builds the production HTTP client, which uses TCP, TLS for `https` URLs, and the proxies set in `variables`. It
+/// trusts Mozilla's root CAs, the system's (or those in `SSL_CERT_FILE`), and those in the store's Secret.
 ///
 /// # Errors
-/// See [`NoHttp`].
+/// See [`HttpClientError`].
 pub fn live_http_client(variables: &BTreeMap<String, String>) -> Result<HttpClient, NoHttp> {
     let proxies = Proxies::new(variables)?;
     let own = match variables.get(STORE_AUTHORITIES_FILE).map(fs::read) {
         Some(Ok(own)) => own,
-        // The Secret has no such key.
+        // The Secret has no `ca.crt` key.
         Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Some(Err(error)) => return Err(NoHttp::Unreadable(error)),
         None => Vec::new(),
@@ -120,7 +118,7 @@ pub fn live_http_client(variables: &BTreeMap<String, String>) -> Result<HttpClie
     Ok(bounded(with_tls().wrap_connector(outward), Some(proxies)))
 }
 
-/// Hands a client that is there to whoever asks for a new one.
+/// An `object_store` connector that always returns the same existing client.
 #[derive(Clone, Debug)]
 pub(super) struct Given(pub(super) HttpClient);
 
@@ -164,16 +162,17 @@ fn silent(elapsed: Elapsed) -> HttpError {
     HttpError::new(HttpErrorKind::Timeout, elapsed)
 }
 
-/// A store whose certificate nobody trusts.
+/// The store's certificate is not signed by a trusted CA.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the store's certificate is not signed by anybody who is trusted: put the certificate of its authority into the store's Secret, under the key ca.crt"
+    "the store's certificate is not signed by a trusted CA: put the CA certificate in the \
+     store's Secret under the key ca.crt"
 )]
 struct Untrusted(#[source] legacy::Error);
 
 impl<C> Bounded<C> {
-    /// What kind an error is decides whether the request is tried again. Whoever has answered before will do so again:
-    /// a proxy that starts may show another certificate for some seconds.
+    /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried. TLS and DNS errors are
+    /// retried if the store has responded before: a starting proxy may serve the wrong certificate for a few seconds.
     fn broken(&self, error: legacy::Error) -> HttpError {
         let objection = trust::objection(&error);
         let untrusted = rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);
@@ -193,16 +192,16 @@ impl<C> Bounded<C> {
         }
     }
 
-    /// Whether nobody has known the store's name for some time.
+    /// Whether `error` is a DNS failure, and the first one occurred more than `DNS_FAILURE_TIMEOUT` ago.
     fn is_unknown(&self, error: &legacy::Error) -> bool {
-        // The connector's own word; it has no type for it.
+        // hyper's connector has no error type for DNS failures, so match its message.
         error.is_connect()
             && chain(error).contains("dns error")
             && self.unknown_since.get_or_init(Instant::now).elapsed() > UNKNOWN
     }
 }
 
-/// A body whose pieces follow one another.
+/// A response body that fails if no chunk arrives within `BODY_IDLE_TIMEOUT`.
 struct Piecewise {
     body: Incoming,
     patience: Pin<Box<Sleep>>,
@@ -215,7 +214,7 @@ impl Piecewise {
     }
 }
 
-/// A store that has begun an answer and does not go on.
+/// The store stopped sending in the middle of a response.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the store sent nothing for {SILENCE:?}")]
 struct Stalled;

@@ -1,7 +1,6 @@
-//! Which backups are kept.
+//! The retention policy for scheduled backups (`spec.backup.keep`).
 //!
-//! Owns: the rule behind `spec.backup.keep`.
-//! Always holds: the newest backup is kept, whatever the numbers say.
+//! Invariants: the newest backup is always kept, even if all counts are zero.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +8,11 @@ use jiff::{Timestamp, civil::ISOWeekDate, tz::TimeZone};
 
 use crate::api::Keep;
 
-/// Times of the backups that are kept.
+/// The timestamps of the backups that the retention policy keeps.
 pub type Kept = BTreeSet<Timestamp>;
 
-/// Chooses among backups that were made at these times: the last ones, and the last one of each of the last
-/// days and weeks that have any, in UTC.
+/// Applies the retention policy to backups taken at `times`. Keeps the most recent ones, plus the last one of each
+/// recent day and week (UTC) that has a backup.
 #[must_use]
 pub fn keep(times: &BTreeSet<Timestamp>, rule: &Keep) -> Kept {
     let last = times.iter().rev().take(count(rule.last).max(1));
@@ -25,7 +24,7 @@ pub fn keep(times: &BTreeSet<Timestamp>, rule: &Keep) -> Kept {
     last.copied().chain(days).chain(weeks).collect()
 }
 
-/// The last one of each of this many spans.
+/// Returns the last timestamp of each of the `spans` most recent periods. `span` maps a timestamp to its period.
 fn last_of_each<T: PartialEq>(
     times: &BTreeSet<Timestamp>,
     spans: u32,
@@ -62,7 +61,7 @@ mod tests {
         Keep { last, daily, weekly }
     }
 
-    /// One every six hours, the last of them on Monday the 21st of December 2026 at noon.
+    /// Returns one timestamp every six hours for four weeks, ending on Monday, 21 December 2026 at noon.
     fn four_weeks() -> BTreeSet<Timestamp> {
         let last: Timestamp = "2026-12-21T12:00:00Z".parse().expect("a time");
         (0..112).map(|n| last - (6 * n).hours()).collect()
@@ -101,7 +100,7 @@ mod tests {
             there.insert(time);
             there = keep(&there, &rule);
         }
-        // Thinned out after each backup, or once at the end: the same ones are left.
+        // Pruning after each backup keeps the same backups as pruning once at the end.
         assert_eq!(there, keep(&four_weeks(), &rule));
     }
 }

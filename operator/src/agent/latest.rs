@@ -15,7 +15,7 @@ use super::{
 };
 use crate::restorable::{Copies, Gap, Restorable};
 
-/// Why the latest state cannot be restored.
+/// The latest state cannot be restored, because a snapshot or log file is missing from the store.
 #[derive(Debug, thiserror::Error)]
 pub struct Incomplete {
     gap: Gap,
@@ -47,7 +47,7 @@ impl fmt::Display for Incomplete {
     }
 }
 
-/// The latest state; `None` if the cluster has no backup.
+/// Selects the backup and log files that restore the latest state. Returns `None` if the cluster has no backup.
 pub(super) async fn find(
     store: &Arc<dyn ObjectStore>,
     files: &OfCluster,
@@ -81,7 +81,8 @@ async fn read_backups(
     Ok(backups)
 }
 
-/// `backups` is not empty, and starts with the newest one.
+/// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and sorted newest
+/// first.
 fn choose(mut backups: Vec<Stored>, files: &OfCluster) -> Result<Found, Incomplete> {
     let newest = of_newest_history(&backups).clone();
     if let Some(known) = orphaned_log(&backups, files) {
@@ -118,7 +119,8 @@ fn choose(mut backups: Vec<Stored>, files: &OfCluster) -> Result<Found, Incomple
     }
 }
 
-/// A backup has the time at which it was requested, so one that waited through a quorum recovery looks older than it is.
+/// Returns the newest backup of the history with the most quorum recoveries. Time alone is not enough: a backup carries
+/// its request time, so one that waited through a quorum recovery looks older than it is.
 fn of_newest_history(backups: &[Stored]) -> &Stored {
     let Some(History { cluster, .. }) = history_of(&backups[0]) else { return &backups[0] };
     let recoveries =
@@ -154,7 +156,7 @@ mod tests {
     enum Object {
         /// A backup with its hour and revision.
         Backup(i64, i64),
-        /// The same without its snapshot.
+        /// A backup whose snapshot is missing, with its hour and revision.
         Manifest(i64, i64),
         /// A log file with its hour, first and last revision.
         Log(i64, i64, i64),

@@ -1,8 +1,8 @@
-//! What is written down of a backup, and how files in a store are named.
+//! The backup manifest, and the store layout `NAMESPACE/NAME/UID/TIME-REVISION-ID.{db[.zst][.age],json}`.
 //!
-//! Owns: the formats of the manifest, and the layout `NAMESPACE/NAME/UID/TIME-REVISION-ID.{db[.zst][.age],json}`.
-//! Always holds: a backup exists when its manifest does, which is written last and deleted first. Both files lie in one
-//! folder, so each is found from the other. Names of one cluster sort by time. A path is the text that the user wrote.
+//! Invariants: a backup exists exactly when its manifest does, which is written last and deleted first. The manifest
+//! and the snapshot share a directory and file stem. A cluster's file names sort by time. The user's prefix is used
+//! verbatim.
 
 use std::{fmt, str::FromStr};
 
@@ -13,39 +13,39 @@ use sha2::{Digest, Sha256};
 
 use crate::hex;
 
-/// The format of a backup whose snapshot is stored as it is. Every release reads it.
+/// The manifest format version for an uncompressed, unencrypted snapshot. Every release reads it.
 pub(super) const FORMAT: u32 = 1;
-/// That of one which is compressed or encrypted, and the latest that this release reads.
+/// The manifest format version for a compressed or encrypted snapshot, and the newest that this release reads.
 pub(super) const PACKED_FORMAT: u32 = 2;
 
-/// What is known of a backup without reading it.
+/// The metadata of a backup, stored as JSON next to its snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
-    /// Format of the manifest.
+    /// The manifest format version.
     pub format: u32,
     /// Name of the backup.
     pub name: String,
-    /// Whose data it is: `NAMESPACE/NAME/UID`.
+    /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
     pub cluster: String,
-    /// When it was asked for.
+    /// The time at which the backup was requested.
     pub time: Timestamp,
-    /// Whether it is one of a schedule, and goes when the rule does not keep it any longer.
+    /// Whether the backup is a scheduled one, and so subject to the retention policy.
     #[serde(default)]
     pub scheduled: bool,
-    /// Everything up to this revision is in it. Where an earlier release made it, there may be some later writes.
+    /// The snapshot has every write up to this revision. Backups from earlier releases may also have some later writes.
     pub revision: i64,
-    /// Revision up to which the history is compacted in it; -1 where it never was.
+    /// The snapshot's compaction revision, or -1 if it was never compacted.
     pub compact_revision: i64,
     /// etcd's own hash (`HashKV`) of all keys at `revision`.
     pub hash: u32,
-    /// Bytes of the snapshot, as etcd has sent it.
+    /// The snapshot's size in bytes, before compression and encryption.
     pub size: u64,
-    /// SHA-256 of the snapshot without the 32 bytes at its end, which say the same.
+    /// The SHA-256 of the snapshot, excluding its last 32 bytes, which hold the same hash.
     pub sha256: String,
-    /// Version of the member that it was read from.
+    /// The etcd version of the member that the snapshot was taken from.
     pub etcd_version: String,
-    /// Whether authentication was on; None where nobody has looked.
+    /// Whether etcd authentication was enabled. `None` if that was not recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,
     /// The cluster ID and the number of quorum recoveries. Earlier releases recorded it only with continuous backup.
@@ -56,26 +56,26 @@ pub struct Manifest {
     /// Whether the snapshot is compressed with zstd.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compressed: bool,
-    /// The public keys for which it is encrypted; of a post-quantum one, the beginning.
+    /// The `age` public keys that the snapshot is encrypted to. Post-quantum keys are truncated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recipients: Vec<String>,
 }
 
-/// The endings of snapshots: as they are, compressed, encrypted, and both.
+/// The snapshot file suffixes: plain, compressed, encrypted, and both.
 const ENDINGS: [&str; 4] = [DATABASE, ".db.zst", ".db.age", ".db.zst.age"];
 
-/// The ending of a snapshot that is packed like this.
+/// Returns the file suffix of a snapshot with this compression and encryption.
 pub(super) fn ending(compressed: bool, recipients: &[String]) -> &'static str {
     ENDINGS[usize::from(compressed) + 2 * usize::from(!recipients.is_empty())]
 }
 
-/// Where the manifest of a snapshot belongs; None for a file that is no snapshot.
+/// Returns the manifest path for the snapshot `file`, or `None` if `file` is not a snapshot.
 pub(super) fn manifest_of(file: &Path) -> Option<Path> {
     let ending = ENDINGS.into_iter().find(|it| file.as_ref().ends_with(it))?;
     Some(beside(file, ending, MANIFEST))
 }
 
-/// A public key as a manifest has it. A post-quantum one would take half the room for last words.
+/// Truncates a long public key for the manifest. A post-quantum key would fill half of the termination message.
 pub(super) fn shortened(recipient: &str) -> String {
     const USUAL: usize = 62;
     match recipient.trim().split_at_checked(USUAL) {
@@ -85,26 +85,24 @@ pub(super) fn shortened(recipient: &str) -> String {
 }
 
 impl Manifest {
-    /// The ending of its snapshot.
+    /// Returns the file suffix of this backup's snapshot.
     pub(super) fn ending(&self) -> &'static str {
         ending(self.compressed, &self.recipients)
     }
 }
 
-/// Who a cluster is, in a store.
+/// Identifies a cluster in a backup store, as `NAMESPACE/NAME` or `NAMESPACE/NAME/UID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Name {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
-    /// Its UID: two clusters that had one name stay apart. None means any of them.
+    /// The UID, which distinguishes clusters that had the same name. `None` matches any of them.
     pub uid: Option<String>,
 }
 
-/// A text that names no cluster.
+/// The error for a string that is neither `NAMESPACE/NAME` nor `NAMESPACE/NAME/UID`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a cluster is named NAMESPACE/NAME, not {0:?}")]
+#[error("expected a cluster as NAMESPACE/NAME or NAMESPACE/NAME/UID, got {0:?}")]
 pub struct NotAName(String);
 
 impl FromStr for Name {
@@ -132,13 +130,13 @@ impl fmt::Display for Name {
 }
 
 impl Name {
-    /// Its folder in a store.
+    /// Returns the cluster's directory in a store with this `prefix`.
     pub(super) fn folder(&self, prefix: &str) -> Path {
         let part = |part| PathPart::parse(part).unwrap_or_else(|_| PathPart::from(part));
         self.parts(prefix).map(part).collect()
     }
 
-    /// Its folder, and that of earlier releases. They wrote the same text, escaped twice.
+    /// Returns the cluster's directory and, if it differs, the doubly escaped one that earlier releases wrote to.
     pub(super) fn folders(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.parts(prefix).collect();
         let mut folders = vec![self.folder(prefix), Path::from(escaped.as_ref())];
@@ -153,15 +151,15 @@ impl Name {
     }
 }
 
-/// The other file of a backup.
+/// Returns `file` with the suffix `ending` replaced by `other`.
 pub(super) fn beside(file: &Path, ending: &str, other: &str) -> Path {
     let stem = file.as_ref().strip_suffix(ending);
     let path = Path::parse(format!("{}{other}", stem.unwrap_or(file.as_ref())));
-    path.expect("a path with another ending is one")
+    path.expect("replacing the suffix keeps a path valid")
 }
 
-/// What the two files of a backup are called, without what tells them apart. Whole numbers of one width sort
-/// as text. Two backups that are asked for in one second may well have one revision, so the name is part of it.
+/// Returns the file stem that a backup's snapshot and manifest share. The revision is zero-padded to sort as text. A
+/// hash of `name` separates backups with the same second and revision.
 pub(super) fn stem(time: Timestamp, revision: i64, name: &str) -> String {
     let time = time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ");
     format!("{time}-{revision:019}-{}", id(name))
@@ -171,16 +169,17 @@ fn id(name: &str) -> String {
     hex::encoded(&Sha256::digest(name)[..4])
 }
 
-/// Whether a file may be one of a backup of this name. Earlier releases did not tell that in a file's name.
+/// Whether `file` may belong to the backup called `name`. File names from earlier releases have no name hash and always
+/// match.
 pub(super) fn may_be_of(file: &Path, name: &str) -> bool {
     let stem = file.filename().and_then(|it| it.split('.').next());
     let own = stem.and_then(|it| it.splitn(3, '-').nth(2));
     own.is_none_or(|own| own == id(name))
 }
 
-/// Of a manifest.
+/// The file suffix of a manifest.
 pub(super) const MANIFEST: &str = ".json";
-/// Of a snapshot.
+/// The file suffix of an uncompressed, unencrypted snapshot.
 pub(super) const DATABASE: &str = ".db";
 
 #[cfg(test)]
@@ -200,7 +199,7 @@ mod tests {
             assert_eq!(folders, expected);
         }
         assert_eq!(name.folders("prod/x"), [name.folder("prod/x")]);
-        // What can be no part of a path is escaped.
+        // An invalid path segment is escaped.
         assert_eq!(name.folder("..").as_ref(), "%2E%2E/shop/demo/u");
     }
 

@@ -1,9 +1,9 @@
-//! Programs that run in pods of their own beside a cluster: one makes a backup, one fetches it again.
+//! Backup agents: programs that run in their own pods to take backups, archive the change log and fetch backups for a
+//! restore. Each reports its result to the operator in its termination message.
 //!
-//! Owns: their command lines, and the last words by which the operator hears how they ended.
-//! Always holds: only they see credentials and data of backups; the operator never does. Whatever kills
-//! them, nothing half counts for a backup, and another one can begin anew.
-//! Deliberately does not know: Kubernetes.
+//! Invariants: only agents see backup data and store credentials; the operator never does. An agent can be killed at
+//! any point: a partial upload never counts as a backup, and another agent can start over. Agents do not call the
+//! Kubernetes API.
 
 mod backup;
 mod data_dir;
@@ -55,212 +55,215 @@ use crate::{
     tls::{Pair, TlsClient, TlsFailed, split},
 };
 
-/// A program to run in a pod of its own.
+/// A backup or restore task that runs in its own pod.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Agent {
-    /// Make a backup of a cluster.
+    /// Take a full backup of a cluster.
     Backup(BackupJob),
-    /// Store every write of a cluster, until it is ended.
+    /// Archive every write of a cluster to the backup store until stopped (continuous backup).
     Follow(FollowJob),
-    /// Fetch a backup, for a cluster that begins with it.
+    /// Download a backup and prepare it for a restore.
     Fetch(FetchJob),
-    /// Copy the data dir of a member, for an etcd that reads it.
+    /// Copy a stopped member's data directory, so that a temporary etcd can read it.
     Copy(CopyJob),
 }
 
-/// Which data dir is copied.
+/// Arguments for copying a stopped member's data directory.
 #[derive(Args, Clone, Debug)]
 pub struct CopyJob {
-    /// The volume, as in `spec.backup.store` of an EtcdCluster, in JSON.
+    /// The source volume, as JSON in the format of an EtcdCluster's `spec.backup.store`.
     #[arg(long, value_parser = json::<Store>)]
     pub store: Store,
-    /// The folder on it that has `member` in it.
+    /// The data directory on the volume: the directory that contains `member`.
     #[arg(long)]
     pub folder: String,
-    /// Folder for the copy.
+    /// Destination directory for the copy.
     #[arg(long, default_value = STAGING)]
     pub staging: String,
 }
 
-/// What a backup is made of.
+/// Arguments for taking a full backup.
 #[derive(Args, Clone, Debug)]
 pub struct BackupJob {
-    /// Host of the member to read.
+    /// Host of the member to take the snapshot from.
     #[arg(long)]
     pub member: String,
-    /// Port on which it serves clients.
+    /// Client port of the member.
     #[arg(long, default_value_t = crate::identity::CLIENT_PORT)]
     pub port: u16,
-    /// Where to store the backup, as in `spec.backup.store` of an EtcdCluster, in JSON.
+    /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
     #[arg(long, value_parser = json::<Store>)]
     pub store: Store,
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
     pub cluster: Name,
-    /// When it was created. If the backup is asked for soon after that, one of this name that another cluster of the same
-    /// name has made before is taken for this one.
+    /// Creation time of the cluster. If the backup is requested soon afterwards, an existing backup with this name from
+    /// an earlier cluster of the same name is reused.
     #[arg(long)]
     pub cluster_since: Option<jiff::Timestamp>,
-    /// Look for the backup in the store, and never make it: it has data of before this cluster.
+    /// Only look for an existing backup in the store; never take one. For backups whose data predates this cluster.
     #[arg(long)]
     pub only_found: bool,
     /// Name of the backup.
     #[arg(long)]
     pub name: String,
-    /// When it was asked for.
+    /// Time at which the backup was requested.
     #[arg(long)]
     pub time: jiff::Timestamp,
-    /// Which earlier backups to keep, as in `spec.backup.keep`, in JSON; all of them when left out.
+    /// Retention policy for earlier backups, as JSON in the format of `spec.backup.keep`. By default, all are kept.
     #[arg(long, value_parser = json::<Keep>)]
     pub keep: Option<Keep>,
-    /// Name of a backup that is kept whatever that rule says: somebody reads it.
+    /// Name of a backup that is in use and must be kept regardless of the retention policy.
     #[arg(long)]
     pub spare: Option<String>,
-    /// How often the cluster went on from a single member. A log goes on only from a backup that knows.
+    /// Number of quorum recoveries of the cluster. A change log can only continue a backup that records this.
     #[arg(long)]
     pub recoveries: Option<u32>,
-    /// The moment to which the cluster is to go back after this: fail where the store does not lead there.
+    /// Revision or time to which the cluster will be restored after this backup. Fail if the store cannot restore it.
     #[arg(long)]
     pub leads_to: Option<Moment>,
     /// Name of the backup that will be restored after this one, or `@latest`: fail if it cannot be decrypted.
     #[arg(long, conflicts_with = "leads_to")]
     pub opens: Option<String>,
-    /// Whose backup that is, as NAMESPACE/NAME/UID, if not this cluster's.
+    /// The cluster that the --opens backup belongs to, as NAMESPACE/NAME/UID. Defaults to this cluster.
     #[arg(long, requires = "opens")]
     pub opens_of: Option<Name>,
-    /// A file of `age-keygen`, or a folder of them, for --leads-to and --opens; may be repeated.
+    /// An `age-keygen` key file, or a directory of them, for --leads-to and --opens; may be repeated.
     #[arg(long = "identity", value_name = "FILE")]
     pub identities: Vec<String>,
     /// Compress the snapshot with zstd.
     #[arg(long)]
     pub compress: bool,
-    /// Encrypt for this public key of `age`; may be repeated.
+    /// Encrypt to this `age` public key; may be repeated.
     #[arg(long = "recipient", value_name = "KEY")]
     pub recipients: Vec<String>,
-    /// Hours for which every moment can be gone back to: the backup below is kept.
+    /// Point-in-time recovery window in hours. The last backup before the window is kept.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
-    /// Folder for what is on its way.
+    /// Directory for temporary files.
     #[arg(long, default_value = STAGING)]
     pub staging: String,
 }
 
-/// Whose writes are stored, and where.
+/// Arguments for archiving a cluster's writes to the backup store.
 #[derive(Args, Clone, Debug)]
 pub struct FollowJob {
-    /// Host of a member, or of a Service that leads to them.
+    /// Host of a member, or of a Service that selects the members.
     #[arg(long)]
     pub member: String,
-    /// Port on which it serves clients.
+    /// Client port of the member or Service.
     #[arg(long, default_value_t = crate::identity::CLIENT_PORT)]
     pub port: u16,
-    /// Where to store them, as in `spec.backup.store` of an EtcdCluster, in JSON.
+    /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
     #[arg(long, value_parser = json::<Store>)]
     pub store: Store,
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
     pub cluster: Name,
-    /// How often the cluster went on from a single member.
+    /// Number of quorum recoveries of the cluster.
     #[arg(long, default_value_t = 0)]
     pub recoveries: u32,
-    /// Seconds until a write is stored.
+    /// Seconds between uploads of new writes.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=300))]
     pub interval: u64,
-    /// Hours for which every moment can be gone back to; for good when left out.
+    /// Point-in-time recovery window in hours. By default, the change log is kept forever.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
-    /// Encrypt for this public key of `age`; may be repeated.
+    /// Encrypt to this `age` public key; may be repeated.
     #[arg(long = "recipient", value_name = "KEY")]
     pub recipients: Vec<String>,
-    /// Where to serve /readyz and /metrics, for example [::]:8080; nowhere when left out.
+    /// Address on which to serve /readyz and /metrics, for example [::]:8080. Disabled by default.
     #[arg(long)]
     pub http_address: Option<SocketAddr>,
 }
 
-/// What is fetched, and where to.
+/// Arguments for downloading a backup and preparing it for a restore.
 #[derive(Args, Clone, Debug)]
 pub struct FetchJob {
-    /// The store, as in `spec.backup.store` of an EtcdCluster, in JSON.
+    /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
     #[arg(long, value_parser = json::<Store>)]
     pub store: Store,
-    /// Whose backup: NAMESPACE/NAME, or NAMESPACE/NAME/UID.
+    /// The cluster whose backup to restore, as NAMESPACE/NAME or NAMESPACE/NAME/UID.
     #[arg(long, required_unless_present = "file", conflicts_with = "file")]
     pub cluster: Option<Name>,
-    /// A snapshot of `etcdctl snapshot save`, or the file `db` of a member: its path in the store.
+    /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file.
     #[arg(long)]
     pub file: Option<String>,
-    /// Port of the etcd beside this program that has the data of `file`.
+    /// Port of the sidecar etcd that serves the data directory given by --file.
     #[arg(long)]
     pub served_at: Option<u16>,
     /// Name of the backup, or `latest`.
     #[arg(long, default_value = LATEST)]
     pub from: String,
-    /// Whether `latest` is the name of a backup.
+    /// Treat `latest` as a literal backup name.
     #[arg(long)]
     pub by_name: bool,
-    /// Prove what was written before the named backup: begin with the one before it and get there by the log. Where no log
-    /// leads there, the named one is taken.
+    /// Test the change log: restore the previous backup and replay the log up to the named one. If the log does not
+    /// connect the two, restore the named backup directly.
     #[arg(long)]
     pub through_log: bool,
-    /// What the backup is called in the answer, where it is a moment that somebody has named.
+    /// Name to report in the result instead of the name of the backup that was fetched.
     #[arg(long)]
     pub named: Option<String>,
-    /// Moment to go to: a revision, or a time such as 2026-12-20T10:03:00Z. With `latest`, the backup is one that leads there.
-    /// Left out, a backup is taken as it is, and `latest` stands for the last write that the store has.
+    /// Restore target: a revision, or a time such as 2026-12-20T10:03:00Z. With `latest`, a backup that reaches the
+    /// target is chosen. By default, a named backup is restored unchanged, and `latest` restores the last write in the
+    /// store.
     #[arg(long)]
     pub to: Option<Moment>,
-    /// Revision at which the new cluster is to begin, such as the time of the restore. Clients that have watched an
-    /// earlier cluster are told to read anew. Revisions stay as they are when left out.
+    /// Revision at which the new cluster starts, such as the time of the restore. Forces clients that watched the
+    /// earlier cluster to relist. By default, revisions are unchanged.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub begin_at: Option<i64>,
-    /// A file of `age-keygen`, or a folder of them, for what is encrypted; may be repeated.
+    /// An `age-keygen` key file, or a directory of them, for decryption; may be repeated.
     #[arg(long = "identity", value_name = "FILE")]
     pub identities: Vec<String>,
     /// Whether clients of the new cluster have certificates.
     #[arg(long)]
     pub certificates: bool,
-    /// Version of etcd that is to read it.
+    /// Version of etcd that will read the backup.
     #[arg(long)]
     pub version: crate::version::EtcdVersion,
-    /// Bytes above which the new member would take no writes.
+    /// Backend quota of the new member in bytes. Fail if the database does not fit.
     #[arg(long)]
     pub quota: Option<u64>,
-    /// Folder for the snapshot.
+    /// Directory to write the snapshot to.
     #[arg(long, default_value = STAGING)]
     pub staging: String,
-    /// The volume of the new member.
+    /// Mount path of the new member's volume.
     #[arg(long, default_value = crate::identity::DATA_MOUNT)]
     pub volume: String,
-    /// The folder on it that is to be empty.
+    /// The new member's data directory on the volume. Its contents are deleted.
     #[arg(long)]
     pub data_dir: String,
-    /// Folders on it whose data was backed up before an earlier restore: they make room.
+    /// Directories on the volume whose data was backed up before an earlier restore. They are deleted to free space.
     #[arg(long)]
     pub backed_up: Vec<String>,
 }
 
-/// What is told of an EtcdBackup for which nobody has named a key.
-pub const WANTS_IDENTITY: &str = "is encrypted, and no key is named: put the file of `age-keygen` into a Secret, and name that in";
+/// Message fragment for an encrypted backup without a configured decryption key. The caller adds the subject before it
+/// and the spec field after it.
+pub const WANTS_IDENTITY: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
+     Secret and reference it in";
 
-/// What is told where neither backups nor restores are possible.
+/// Error message for backups and restores when the operator has no image for agent pods.
 pub(crate) const NO_IMAGE: &str =
     "the operator does not know its own image: start it with --agent-image";
 
-/// Where agents keep what is on its way.
+/// The directory for an agent's temporary files.
 pub const STAGING: &str = "/staging";
-/// Where the volume of a store is mounted.
+/// The mount path of a volume-based backup store.
 pub const STORE_MOUNT: &str = "/backups";
-/// Where the Secret with secret keys is mounted.
+/// The mount path of the Secret that holds the `age` secret keys.
 pub const KEYS_MOUNT: &str = "/keys";
-/// Name of the snapshot in the staging folder.
+/// The name of the snapshot file in the staging directory.
 pub const SNAPSHOT: &str = "snapshot.db";
-/// Name of the data dir in the staging folder that was copied there.
+/// The name of the copied data directory in the staging directory.
 pub const COPIED: &str = "copied";
-/// Exit code of a program that cannot go on before there is another full backup.
+/// Exit code of a log archiver that needs a new full backup before it can continue.
 pub const WANTS_BACKUP: u8 = 3;
-/// Exit code of a program that only another pod can help: clouds tell a pod who it is when it is created.
+/// Exit code of an agent whose pod must be recreated, because cloud identities are injected only at pod creation.
 pub const WANTS_POD: u8 = 4;
-/// The newest backup that there is.
+/// The alias that selects the newest backup.
 pub const LATEST: &str = "latest";
 /// The target of an in-place restore that stands for the highest revision in the store. No EtcdBackup can have this name.
 pub(crate) const LATEST_TARGET: &str = "@latest";
@@ -268,68 +271,68 @@ pub(crate) const LATEST_TARGET: &str = "@latest";
 /// The metric with the last revision that the continuous backup has stored.
 pub(crate) const SAVED_REVISION: &str = "etcd_backup_saved_revision";
 
-/// Variables with which a program connects over TLS, where members serve that: who has signed the members'
-/// certificate, a name that it has, and what to show to them.
+/// Environment variables that configure an agent's TLS connection to etcd: the CA bundle, the expected server name, and
+/// the client certificate and key.
 pub(crate) const CA_VARIABLE: &str = "ETCD_CA";
 pub(crate) const NAME_VARIABLE: &str = "ETCD_SERVER_NAME";
 pub(crate) const CERTIFICATE_VARIABLE: &str = "ETCD_CERT";
 pub(crate) const KEY_VARIABLE: &str = "ETCD_KEY";
 
-/// Finds a mounted folder.
+/// A function that opens a mounted directory as an object store.
 pub type Folders = dyn Fn(&str) -> object_store::Result<Arc<dyn ObjectStore>> + Send + Sync;
 
-/// What [`AgentContext`] is called in earlier builds.
+/// Compatibility alias for [`AgentContext`].
 pub type Outside = AgentContext;
 
-/// What a program is handed from outside.
+/// An agent's access to its environment: etcd, HTTP, the file system and the clock. The simulator substitutes its own.
 #[derive(Clone)]
 pub struct AgentContext {
-    /// The way to a member.
+    /// Connects to etcd members.
     pub etcd: Arc<dyn Dial>,
-    /// The way to a store.
+    /// The HTTP client for the backup store.
     pub http: HttpClient,
-    /// A mounted folder, by its path.
+    /// Opens a mounted directory by its path.
     pub folder: Arc<Folders>,
     /// Environment variables.
     pub variables: BTreeMap<String, String>,
-    /// Calendar time.
+    /// The wall clock.
     pub clock: Arc<dyn Clock>,
-    /// The way for others to ask it something.
+    /// Starts the HTTP server for `/readyz` and `/metrics`.
     pub serve: Arc<ServePage>,
-    /// Completes when a program that has no end by itself is to end.
+    /// Completes when a long-running agent must shut down.
     pub stop: Stop,
 }
 
-/// A word to end, for as many as wait for it.
+/// A cloneable future that completes when shutdown is requested.
 pub type Stop = Shared<BoxFuture<'static, ()>>;
 
-/// What the operator hears of a program that did its work.
+/// The result that a successful agent reports to the operator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Done {
-    /// The backup that was made or fetched.
+    /// The manifest of the backup that was taken or fetched.
     pub backup: Manifest,
-    /// Names of backups that were not to be kept any longer, and are gone.
+    /// The names of the backups that the retention policy deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pruned: Vec<String>,
 }
 
-/// Why a program did not do its work.
+/// An error from any agent subcommand.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentFailed {
-    /// See [`backup::BackupFailed`].
+    /// Taking a full backup failed.
     #[error(transparent)]
     Backup(#[from] backup::BackupFailed),
-    /// See [`fetch::FetchFailed`].
+    /// Fetching a backup or copying a data directory failed.
     #[error(transparent)]
     Fetch(#[from] fetch::FetchFailed),
-    /// See [`follow::FollowFailed`].
+    /// Archiving the change log failed.
     #[error(transparent)]
     Follow(#[from] follow::FollowFailed),
 }
 
 impl AgentFailed {
-    /// The exit code.
+    /// Returns the process exit code for this error.
     fn code(&self) -> u8 {
         match self {
             Self::Follow(failed) if failed.wants_backup() => WANTS_BACKUP,
@@ -340,7 +343,7 @@ impl AgentFailed {
 }
 
 impl AgentContext {
-    /// With what to connect, if it is to be over TLS.
+    /// Builds the TLS client for etcd from the environment variables. Returns `None` if the cluster does not use TLS.
     fn tls(&self) -> Result<Option<TlsClient>, TlsFailed> {
         let variable = |name| self.variables.get(name).cloned();
         let Some(name) = variable(NAME_VARIABLE) else {
@@ -356,10 +359,10 @@ impl AgentContext {
 }
 
 impl Agent {
-    /// Runs the program to its end. One that has no end by itself tells nothing when it is ended.
+    /// Runs the agent to completion. The log archiver has no result, and returns `None` when it is stopped.
     ///
     /// # Errors
-    /// See [`AgentFailed`].
+    /// See [`AgentError`].
     pub async fn run(&self, context: &AgentContext) -> Result<Option<Done>, AgentFailed> {
         Ok(self.run_to_success(context).await?.map(|it| it.done))
     }
@@ -376,14 +379,14 @@ impl Agent {
         }))
     }
 
-    /// The same, as the operator reads it: the exit code and the termination message.
+    /// Runs the agent to completion, and returns its exit code and termination message.
     pub async fn last_words(&self, context: &AgentContext) -> (u8, String) {
         match self.run_to_success(context).await {
             Ok(Some(success)) => (0, serde_json::to_string(&success).unwrap_or_default()),
             Ok(None) => (0, String::new()),
             Err(failed) => {
                 let told = chain(&failed);
-                // The role that its pod was given may have lost its rights, and another one may be given to the next.
+                // The pod's cloud role may have lost its permissions, and a new pod may be given a different role.
                 let may_be_outdated = match self {
                     Self::Follow(job) => job.store.service_account_name().is_some(),
                     _ => false,

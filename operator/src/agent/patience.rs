@@ -1,8 +1,6 @@
-//! How long a store is waited for.
+//! The retry policy for store requests, and downloads that resume after a broken connection.
 //!
-//! Owns: when a request is tried again, and going on with a file whose connection broke.
-//! Always holds: time decides, not the number of tries: a store that restarts costs no backup and no restore.
-//! Deliberately does not know: what is wrong with a store that does not answer.
+//! Retries are limited by time, not by count, so that a store restart does not fail a backup or restore.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,30 +13,30 @@ use object_store::{
     BackoffConfig, GetOptions, GetRange, ObjectStore, Result, RetryConfig, path::Path,
 };
 
-/// A request is tried again for this long. It keeps its signature and its token meanwhile, and a token of Google's
-/// may be good for five more minutes only.
+/// The maximum time for which a request is retried. Retries reuse its signature and token, and a Google token may have
+/// only five minutes left.
 pub(super) const PATIENCE: Duration = Duration::from_secs(270);
 
-/// The longest pause between two tries.
+/// The maximum delay between two attempts.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// When a request is tried again, and for how long.
+/// Returns an exponential backoff policy that retries for up to `patience`.
 pub(super) fn retries(patience: Duration) -> RetryConfig {
     RetryConfig {
         backoff: BackoffConfig {
             init_backoff: Duration::from_millis(500),
             max_backoff: PAUSE,
-            // Each pause is drawn from up to so many times the last one: with less than e they do not grow.
+            // Each delay is random, up to `base` times the previous one. With a base below e, the delays do not grow.
             base: 3.,
         },
-        // More than there is time for.
+        // High enough that the timeout always expires first.
         max_retries: 1000,
         retry_timeout: patience,
     }
 }
 
-/// What a file has in it. Its connection may break as often as something has come through it: a large file on a
-/// slow line takes longer than any patience with one request.
+/// Streams a file, and resumes after a broken connection as long as each connection delivers some data. A large file on
+/// a slow link can outlast any per-request timeout.
 pub(super) fn read(store: &Arc<dyn ObjectStore>, path: &Path) -> BoxStream<'static, Result<Bytes>> {
     let reading = Reading {
         store: Arc::clone(store),
@@ -54,11 +52,11 @@ pub(super) fn read(store: &Arc<dyn ObjectStore>, path: &Path) -> BoxStream<'stat
 struct Reading {
     store: Arc<dyn ObjectStore>,
     path: Path,
-    /// Bytes that were read.
+    /// The number of bytes read so far.
     at: u64,
     size: Option<u64>,
     rest: Option<BoxStream<'static, Result<Bytes>>>,
-    /// Whether something has come since the file was opened last.
+    /// Whether any bytes were received since the last reconnect.
     has_moved: bool,
 }
 

@@ -1,8 +1,7 @@
-//! Snapshots that etcd's own tools have made.
+//! Restores from raw snapshots: `etcdctl snapshot save` files and members' `db` files, which have no manifest.
 //!
-//! Owns: finding one by its path, and finding out what it has.
-//! Always holds: it needs nothing beside it. One with a checksum has to have the right one; the file `db` of a member has
-//! none, and is read from its first row to its last before a cluster begins with it.
+//! Invariants: a checksum is verified if the file has one. A `db` file has none, so all its rows are read before it is
+//! restored.
 
 use std::sync::Arc;
 
@@ -25,66 +24,69 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// Why a file is not one to begin with.
+/// The reason why a raw snapshot or data directory cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum Unfit {
-    /// There is none.
-    #[error("there is no file {file} in the store{}", beside(.others))]
+    /// The file does not exist.
+    #[error("file {file} was not found in the store{}", beside(.others))]
     NotFound {
-        /// Where it was to be.
+        /// The requested path.
         file: String,
-        /// What there is in that folder.
+        /// Some files that exist near that path.
         others: Vec<String>,
     },
-    /// It is in use.
+    /// The source changed while it was being copied.
     #[error(
-        "a member writes to {0}: end it first, or save a snapshot with `etcdctl snapshot save`"
+        "{0} is in use by a running member: stop the member first, or take a snapshot with \
+         `etcdctl snapshot save`"
     )]
     InUse(String),
-    /// It is no data dir.
-    #[error("there is no data dir {folder} on the volume{}: name the folder that has `member` in it", beside(.others))]
+    /// The directory has no `member` subdirectory.
+    #[error("data directory {folder} was not found on the volume{}: specify the directory that \
+         contains `member`", beside(.others))]
     NoDataDir {
-        /// Where it was to be.
+        /// The requested directory.
         folder: String,
-        /// What there is in that folder.
+        /// Some files that exist near that directory.
         others: Vec<String>,
     },
-    /// There is nothing in it.
+    /// The file is empty.
     #[error("{0} is empty")]
     Empty(String),
-    /// Somebody has packed it.
-    #[error("{file} is packed with {with}: unpack it, and store the snapshot itself")]
+    /// The file uses an unsupported compression or archive format.
+    #[error(
+        "{file} is in the unsupported format {with}: extract the snapshot and store that instead"
+    )]
     Packed {
-        /// Where it is.
         file: String,
-        /// The program.
+        /// The name of the format, such as `gzip`.
         with: &'static str,
     },
-    /// etcd does not go back behind a minor release. The file names no patch.
+    /// The file is from a newer minor version of etcd. It does not record a patch version.
     #[error(
-        "{file} is of etcd {made}, which {wanted} cannot read: set spec.version to a release of {made}"
+        "{file} was written by etcd {made}, which {wanted} cannot read: set spec.version to a \
+         {made} release"
     )]
     Version {
-        /// Where it is.
         file: String,
-        /// The minor release that it was made by.
+        /// The minor version of etcd that wrote the file.
         made: String,
-        /// Version that is to read it.
+        /// The version of etcd that would restore the file.
         wanted: EtcdVersion,
     },
 }
 
 fn beside(names: &[String]) -> String {
     match names {
-        [] => ", and nothing beside it".to_owned(),
-        names => format!(", but there are {}", names.join(", ")),
+        [] => " (no other files found)".to_owned(),
+        names => format!(" (found instead: {})", names.join(", ")),
     }
 }
 
-/// Names that are told where the right one is not there.
+/// The maximum number of nearby files that a "not found" error lists.
 const TOLD: usize = 5;
 
-/// How files begin that are packed otherwise than with zstd and age.
+/// The magic bytes and names of formats that are recognized but not supported. Only zstd and binary `age` are.
 const PACKED: [(&[u8], &str); 7] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
     (b"\x1f\x8b", "gzip"),
@@ -95,7 +97,7 @@ const PACKED: [(&[u8], &str); 7] = [
     (b"\x04\x22\x4d\x18", "lz4"),
 ];
 
-/// Has the snapshot in the staging folder, as it was asked for.
+/// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.
 pub(super) async fn fetch(
     job: &FetchJob,
     file: &str,
@@ -125,9 +127,9 @@ pub(super) async fn fetch(
     examine(job, found, edit, staging).await
 }
 
-/// A database in the staging folder, of nobody whom we know.
+/// Metadata of a staged etcd database that has no manifest.
 pub(super) struct Found {
-    /// As the user calls it.
+    /// The path as the user specified it.
     pub(super) name: String,
     pub(super) path: String,
     pub(super) size: u64,
@@ -135,7 +137,7 @@ pub(super) struct Found {
     pub(super) sha256: String,
 }
 
-/// Finds out what it has, and makes the snapshot of it that is to be restored.
+/// Validates the staged database, rewrites it according to `edit`, and returns a manifest that describes it.
 pub(super) async fn examine(
     job: &FetchJob,
     found: Found,
@@ -177,7 +179,8 @@ pub(super) async fn examine(
     Ok(backup)
 }
 
-/// Where it may be: below the store's own folder, or, as people copy it from elsewhere, with that folder before it.
+/// Returns the candidate paths for `file`: below the store's prefix, or verbatim, because users often paste a path that
+/// includes the prefix.
 pub(super) fn paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
@@ -188,7 +191,7 @@ pub(super) fn paths(store: &Store, file: &str) -> Vec<Path> {
     paths
 }
 
-/// The text that a user wrote, where it can be part of a path.
+/// Splits a user-supplied path into segments, and escapes only those that are invalid.
 fn parts(text: &str) -> Vec<PathPart<'_>> {
     let parts = text.split('/').filter(|it| !it.is_empty() && *it != ".");
     parts.map(|it| PathPart::parse(it).unwrap_or_else(|_| PathPart::from(it))).collect()
@@ -215,13 +218,13 @@ async fn find(
     Err(Unfit::NotFound { file: paths[0].to_string(), others }.into())
 }
 
-/// Names what a file that begins so was packed with, where that is nothing that is unpacked here.
+/// Fails if `begins`, the first bytes of `file`, indicate an unsupported compression or archive format.
 pub(super) fn is_not_packed(begins: &[u8], file: &Path) -> Result<(), FetchFailed> {
     let packed = PACKED.iter().find(|(with, _)| begins.starts_with(with));
     packed.map_or(Ok(()), |(_, with)| Err(Unfit::Packed { file: file.to_string(), with }.into()))
 }
 
-/// The part of a database that each write changes: its first two pages.
+/// Reads the start of a database, which holds the two meta pages. Every write changes one of them.
 async fn beginning(
     store: &Arc<dyn ObjectStore>,
     found: &ObjectMeta,
@@ -231,7 +234,7 @@ async fn beginning(
     read.map_err(|error| FetchFailed::Read(found.location.to_string(), error))
 }
 
-/// Some files in a folder, or in the nearest one above that has any.
+/// Lists a few files in `folder`, or in its nearest non-empty ancestor.
 pub(super) async fn nearest(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<String> {
     let parts: Vec<PathPart<'_>> = folder.parts().collect();
     for depth in (0..=parts.len()).rev() {
@@ -246,14 +249,14 @@ pub(super) async fn nearest(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<
     Vec::new()
 }
 
-/// What its checksum is, if it has one.
+/// Returns the verified checksum, or `None` for a member's `db` file, which has none.
 fn checksum(
     checked: Result<Checked, SnapshotFailed>,
     path: &Path,
 ) -> Result<Option<Checked>, FetchFailed> {
     match checked {
         Ok(checked) => Ok(Some(checked)),
-        // A member's own file: pages, and nothing behind them.
+        // A member's `db` file consists of whole pages, without a trailing checksum.
         Err(SnapshotFailed::Incomplete(size)) if size > 0 && size % snapshot::PAGE == 0 => Ok(None),
         Err(failed) => Err(FetchFailed::Damaged(path.to_string(), failed)),
     }

@@ -1,7 +1,5 @@
-//! The way to a store through a proxy.
-//!
-//! Owns: which proxy leads where, as the environment says it, and how each kind is spoken to.
-//! Always holds: where the environment names none, connections are direct.
+//! Connects to a backup store through the HTTP, HTTPS or SOCKS5 proxy set in the environment, or directly if none is
+//! set.
 
 use std::{
     collections::BTreeMap,
@@ -35,13 +33,13 @@ use tower::{BoxError, Service, ServiceExt};
 
 use crate::api::STORE_PROXY;
 
-/// Environment variables by which programs are told of proxies. Each is known in small letters too.
+/// The environment variables that configure proxies. Their lowercase forms are accepted too.
 const VARIABLES: [&str; 4] = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY"];
 
-/// Where EKS hands out credentials to pods: it is on the pod's own node, which no proxy reaches.
+/// The addresses of the EKS Pod Identity agent. They are node-local, so no proxy can reach them.
 const OF_THE_NODE: &str = "169.254.170.23,fd00:ec2::23";
 
-/// Those of the variables that say something of proxies, for pods in anybody's namespace: without passwords.
+/// Returns the proxy variables in `all` with credentials removed, so that they can be passed to pods in any namespace.
 #[must_use]
 pub fn proxy_variables(
     all: impl IntoIterator<Item = (String, String)>,
@@ -61,15 +59,15 @@ fn without_password(proxy: String) -> String {
     }
 }
 
-/// The proxies that are to be used, by destination.
+/// The rules that select a proxy for each destination.
 #[derive(Clone, Debug)]
 pub(super) struct Proxies(Arc<Matcher>);
 
 impl Proxies {
-    /// What the variables say, read as curl reads them.
+    /// Parses the proxy variables, following curl's conventions.
     ///
     /// # Errors
-    /// When one of them is no address. To go without it would end in a silence that nobody understands.
+    /// Fails if a variable is not a valid proxy URL. Ignoring it would cause timeouts that are hard to diagnose.
     pub(super) fn new(variables: &BTreeMap<String, String>) -> Result<Self, UnknownProxy> {
         let value = |name: &str| {
             let set = variables.get(name);
@@ -95,13 +93,13 @@ impl Proxies {
         Ok(Self(Arc::new(rules.build())))
     }
 
-    /// Adds what a proxy wants to know that reads the request, which it does without TLS.
+    /// Adds the proxy headers to a plain HTTP request that goes through a proxy. HTTPS requests are tunneled instead.
     pub(super) fn prepare(&self, request: &mut HttpRequest) {
         let is_plain = request.uri().scheme() == Some(&Scheme::HTTP);
         let Some(via) = is_plain.then(|| self.0.intercept(request.uri())).flatten() else {
             return;
         };
-        // Some take one request on a connection, say nothing of it, and let the next one wait for ever (tinyproxy).
+        // Some proxies (tinyproxy) silently serve only one request per connection and let the next one hang.
         let headers = request.headers_mut();
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
         if let Some(authorization) = via.basic_auth() {
@@ -110,14 +108,14 @@ impl Proxies {
     }
 }
 
-/// A variable that names no proxy.
+/// The error for a proxy variable with an invalid value.
 #[derive(Debug, thiserror::Error)]
 pub enum UnknownProxy {
-    /// It is no address.
+    /// The value is not a URL.
     #[error("{0} is not the address of a proxy, such as http://proxy.example.org:3128")]
     NoAddress(&'static str, #[source] InvalidUri),
-    /// Nobody here speaks like that.
-    #[error("{0} names a proxy for {1}; http, https and socks5 are known")]
+    /// The URL has an unsupported scheme.
+    #[error("{0} has the unsupported proxy scheme {1}: use http, https or socks5")]
     Scheme(&'static str, String),
 }
 
@@ -129,15 +127,15 @@ fn check(name: &'static str, value: &str) -> Result<(), UnknownProxy> {
     }
 }
 
-/// A proxy that does not let through. Its address has no password in it.
+/// The connection through a proxy failed. `proxy` contains no password.
 #[derive(Debug, thiserror::Error)]
-#[error("failed to get through the proxy {proxy}")]
+#[error("failed to connect through the proxy {proxy}")]
 struct NoWayThrough {
     proxy: Uri,
     source: BoxError,
 }
 
-/// Connects to where a request goes, or to the proxy that leads there.
+/// Connects to a request's destination, either directly or through the matching proxy.
 #[derive(Clone)]
 pub(super) struct ProxyConnector {
     pub(super) proxies: Proxies,
@@ -197,10 +195,10 @@ impl Service<Uri> for ProxyConnector {
     }
 }
 
-/// A connection on which requests can be sent.
+/// A direct or proxied connection to the store.
 pub(super) struct Way {
     stream: Stream,
-    /// The proxy reads each request, and has to be told where it goes.
+    /// Whether the peer is a forwarding HTTP proxy, so requests must use absolute URLs.
     through_requests: bool,
 }
 

@@ -1,9 +1,7 @@
-//! Deleting what is not to be kept any longer.
+//! Deletes expired full backups and orphaned snapshots from the store, and reports the deleted backups to the operator.
 //!
-//! Owns: which files go, and that those who have to hear of it do.
-//! Always holds: the backup that was just made exists, whatever goes wrong here: that is told in the log, and done with
-//! the next one. Without its manifest a backup is none any more, so that goes first. Only files of the cluster itself
-//! are touched.
+//! Invariants: a pruning failure never fails the new backup; it is logged and retried with the next one. The manifest
+//! is deleted before the snapshot. Only this cluster's files are touched.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,17 +23,18 @@ use crate::{
     restorable::{Copies, Restorable},
 };
 
-/// Files of a backup that was never finished go after this long.
+/// A snapshot without a manifest is deleted once it is this old.
 const UNFINISHED: SignedDuration = SignedDuration::from_hours(24);
 
-/// The kubelet keeps the last 4096 bytes of what a container leaves, and the names of what is deleted are among them.
-/// What has no room is deleted next time.
+/// The size limit for the agent's result, which lists the deleted backups. The kubelet keeps only the last 4096 bytes
+/// of a termination message. Backups that do not fit are deleted next time.
 const LAST_WORDS: usize = 4000;
 
-/// One that is locked must not keep all others; so many that are refused say that nobody may delete here.
+/// Pruning stops after this many failed deletions. One locked object must not block the rest, but several failures
+/// suggest that the store denies deletion.
 const REFUSED: usize = 3;
 
-/// Deletes what the rule does not keep, and what was never finished. A bucket that lets nobody delete is no failure.
+/// Deletes the backups that `rule` does not retain, and orphaned snapshots. Failed deletions are only logged.
 pub(super) async fn prune(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -45,7 +44,7 @@ pub(super) async fn prune(
     let (gone, unfinished) = match outdated(store, job, rule).await {
         Ok(found) => found,
         Err(error) => {
-            warn!(%error, "failed to look for backups that are not to be kept");
+            warn!(%error, "failed to list expired backups");
             return done;
         }
     };
@@ -64,7 +63,7 @@ pub(super) async fn prune(
             }
             continue;
         }
-        // What is left of it is found as unfinished.
+        // If this fails, a later run deletes the snapshot as an orphan.
         delete(store, &backup.database()).await;
     }
     for file in unfinished {
@@ -75,18 +74,18 @@ pub(super) async fn prune(
     done
 }
 
-/// Whether it is gone.
+/// Deletes `file`, and returns whether it is gone. Logs a failure.
 async fn delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
     match store.delete(file).await {
         Ok(()) | Err(object_store::Error::NotFound { .. }) => true,
         Err(error) => {
-            warn!(%error, %file, "failed to delete what is not to be kept; it is tried again");
+            warn!(%error, %file, "failed to delete an expired backup file; will retry with the next backup");
             false
         }
     }
 }
 
-/// Backups that the rule does not keep, the oldest first, and snapshots that never got a manifest.
+/// Returns the backups that `rule` does not retain, oldest first, and the old snapshots that have no manifest.
 async fn outdated(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -97,7 +96,7 @@ async fn outdated(
     let manifests: Vec<&Path> = paths.filter(|it| it.as_ref().ends_with(MANIFEST)).collect();
     let mut backups = Vec::new();
     for file in manifests {
-        // By hand, or of a later release: its maker decides.
+        // Manual backups and those in a newer format are never pruned.
         backups.extend(read_sound(store, file).await?.filter(|it| it.manifest.scheduled));
     }
     let kept_of = |backups: &[Stored]| {
@@ -106,7 +105,8 @@ async fn outdated(
         kept.extend(keep(&times, rule).into_iter().chain(below_the_log(&times, job)));
         kept
     };
-    // A backup without its snapshot must not displace one that can be restored. It stays too: the snapshot may be on its way.
+    // A backup without its snapshot must not displace one that can be restored. It is kept too, because the snapshot
+    // may still be replicating.
     let listed: BTreeSet<&Path> = files.iter().map(|it| &it.location).collect();
     let complete: Vec<_> =
         backups.iter().filter(|it| listed.contains(&it.database())).cloned().collect();
@@ -119,13 +119,14 @@ async fn outdated(
     Ok((backups, unfinished(&files, job.time)))
 }
 
-/// The backup from which the log leads to the oldest moment that was promised.
+/// Returns the time of the backup that is needed to restore to the start of the point-in-time recovery window.
 fn below_the_log(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()
 }
 
-/// Backups that moments depend on which were promised: no log leads up to them, so only they lead to what comes after.
+/// Returns the times of the backups in the recovery window that follow a gap in the change log. The log after a gap can
+/// only be restored from them.
 fn bridges(backups: &[Stored], files: &[ObjectMeta], job: &BackupJob) -> BTreeSet<Timestamp> {
     let promised = job.log_hours.map(SignedDuration::from_hours);
     let Some(oldest) = promised.and_then(|it| job.time.checked_sub(it).ok()) else {
@@ -147,7 +148,7 @@ fn bridges(backups: &[Stored], files: &[ObjectMeta], job: &BackupJob) -> BTreeSe
         let snapshots = of_life.iter().map(|it| it.manifest.revision).collect();
         let restorable =
             Restorable::of(Copies { snapshots, log: spans.collect(), ..Copies::default() });
-        // No moment depends on a backup that no log continues.
+        // Point-in-time recovery does not depend on a backup that no log continues.
         let ranges = restorable.ranges.iter();
         let ranges = ranges.filter(|it| it.start() < it.end() || continued.contains(it.end()));
         let starts = ranges.filter_map(|range| {
@@ -210,7 +211,7 @@ mod tests {
             let file = folder.clone().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
             store.put(&file, manifest.to_string().into()).await.expect("room");
         }
-        // Nobody followed between 22 and 30.
+        // The log has a gap between revisions 22 and 30.
         for (first, last) in [(11, 22), (31, 50)] {
             let file = Span { first, last, until: at(5) }.file(&folder, history);
             store.put(&file, "x".into()).await.expect("room");
@@ -222,26 +223,26 @@ mod tests {
         let command = BackupJob::augment_args(clap::Command::new("backup"));
         let job = BackupJob::from_arg_matches(&command.get_matches_from(words)).expect("a job");
         let rule = Keep { last: 1, daily: 0, weekly: 0 };
-        let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
+        let (gone, _) = outdated(&store, &job, &rule).await.expect("the listing succeeds");
         let gone: Vec<_> = gone.iter().map(|it| it.manifest.name.as_str()).collect();
         assert_eq!(gone, ["20", "40"]);
 
         // A backup that was made late does not prune itself.
         let late = BackupJob { name: "20".to_owned(), ..job.clone() };
-        let (gone, _) = outdated(&store, &late, &rule).await.expect("it is told");
+        let (gone, _) = outdated(&store, &late, &rule).await.expect("the listing succeeds");
         assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
 
         // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
         let snapshot = folder.join("20261220T020000Z-20-x.db");
         store.put(&snapshot, "x".into()).await.expect("room");
-        let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
+        let (gone, _) = outdated(&store, &job, &rule).await.expect("the listing succeeds");
         assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
 
         // Without the second log file, nothing continues backups 30 and 40.
         let file =
             Span { first: 31, last: 50, until: at(5) }.file(&Path::from("shop/demo/u"), history);
         store.delete(&file).await.expect("deleted");
-        let (gone, _) = outdated(&store, &job, &rule).await.expect("it is told");
+        let (gone, _) = outdated(&store, &job, &rule).await.expect("the listing succeeds");
         assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [30, 40]);
     }
 }

@@ -1,8 +1,5 @@
-//! The small server of a program that runs for long.
-//!
-//! Owns: connections, each of which has one question.
-//! Always holds: whoever asks and says nothing more is let go.
-//! Deliberately does not know: what is answered.
+//! A minimal HTTP server for long-running agents. Each connection serves one request, and stalled clients are
+//! disconnected.
 
 use std::{
     convert::Infallible,
@@ -24,21 +21,21 @@ use tracing::warn;
 
 use crate::backend::BoxFuture;
 
-/// What a program answers to a path.
+/// Maps a request path to a response status and body.
 pub type Page = Arc<dyn Fn(&str) -> (StatusCode, String) + Send + Sync>;
 
-/// Serves a page at an address until the program ends.
+/// A function that starts an HTTP server at an address. The server runs until the process exits.
 pub type ServePage = dyn Fn(SocketAddr, Page) -> BoxFuture<'static, io::Result<()>> + Send + Sync;
 
-/// A connection serves one request, within this time.
+/// The time limit for a connection, which serves one request.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Serves it over TCP.
+/// Binds a TCP listener to `address` and serves `page` in a background task.
 #[must_use]
 pub fn serve_page(address: SocketAddr, page: Page) -> BoxFuture<'static, io::Result<()>> {
     Box::pin(async move {
         let listener = match TcpListener::bind(address).await {
-            // `[::]` takes IPv4 as well. Where the kernel has no IPv6, that is all there is.
+            // `[::]` also accepts IPv4. Fall back to `0.0.0.0` if the kernel has no IPv6.
             Err(_) if address.ip() == Ipv6Addr::UNSPECIFIED => {
                 TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await
             }
@@ -59,7 +56,7 @@ pub fn serve_page(address: SocketAddr, page: Page) -> BoxFuture<'static, io::Res
     })
 }
 
-/// Answers whoever has connected.
+/// Serves one HTTP request on `stream`.
 pub async fn answer<S>(stream: S, page: Page)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -74,6 +71,6 @@ where
         .keep_alive(false)
         .timer(TokioTimer::new())
         .serve_connection(TokioIo::new(stream), answer);
-    // Whoever asks and leaves has his reasons.
+    // Client disconnects and timeouts need no handling.
     let _ = timeout(PATIENCE, connection).await;
 }

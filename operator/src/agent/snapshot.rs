@@ -1,9 +1,7 @@
-//! A member's snapshot, from its stream into a file.
+//! Streams a member's snapshot into a file and verifies it.
 //!
-//! Owns: reading and checking it.
-//! Always holds: a file that was not sent whole, or differs from its own checksum, is an error. etcd sends the
-//! SHA-256 of all before as the last 32 bytes (`Snapshot` in its `v3rpc/maintenance.go`).
-//! Deliberately does not know: what is in it, and where it goes.
+//! Invariants: a truncated snapshot or a checksum mismatch is an error. etcd appends the SHA-256 of the database as the
+//! last 32 bytes (`Snapshot` in its `v3rpc/maintenance.go`).
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,43 +17,43 @@ use tracing::warn;
 
 use crate::hex;
 
-/// Given up without a byte for this long. A member that cannot read its disk any more sends empty messages for
-/// ever.
+/// The download fails if no data arrives for this long. A member that cannot read its disk sends empty messages
+/// forever.
 const SILENCE: Duration = Duration::from_secs(60);
 
-/// Bytes of the checksum at the end.
+/// The length of the SHA-256 checksum at the end of a snapshot.
 const CHECKSUM: usize = 32;
-/// The database before it is made of pages, each a multiple of this: `etcdctl` looks for the same.
+/// Database page sizes are a multiple of this many bytes. `etcdctl` uses the same value to detect a trailing checksum.
 pub(super) const PAGE: u64 = 512;
 
-/// Bytes that are in memory for each part that is written, unless the file is so large that stores take no more parts.
+/// The size of an upload part, which is buffered in memory. Larger only if the file would exceed `MAX_UPLOAD_PARTS`.
 const PART: u64 = 8 << 20;
-/// Stores take 10 000 of them, and some want all to be of one size.
+/// The maximum number of parts per upload. Stores allow 10,000, and some require equal sizes.
 const PARTS: u64 = 9_000;
-/// Parts on their way at once.
+/// The number of parts that are uploaded concurrently.
 const AT_ONCE: usize = 3;
 
-/// Why there is no snapshot.
+/// An error while downloading or verifying a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotFailed {
-    /// The member refused, or was lost midway.
-    #[error("the member ended the snapshot")]
+    /// The member rejected the request, or the stream broke.
+    #[error("the member's snapshot stream failed")]
     Member(#[source] Box<etcd_client::Error>),
-    /// Nothing came any more.
+    /// The member sent no data within `SNAPSHOT_IDLE_TIMEOUT`.
     #[error("the member sent nothing for {SILENCE:?}")]
     Silent,
-    /// It was cut off.
-    #[error("the snapshot ends after {0} bytes, in the middle of a page")]
+    /// The snapshot is truncated. Holds the number of bytes received.
+    #[error("the snapshot is truncated after {0} bytes")]
     Incomplete(u64),
-    /// It is not what was sent, or not what was stored.
-    #[error("the snapshot does not have the checksum that it names")]
+    /// The snapshot does not match its checksum.
+    #[error("the snapshot does not match its checksum")]
     Damaged,
-    /// It could not be written down.
-    #[error("failed to write the snapshot to the staging folder")]
+    /// Writing to the staging directory failed.
+    #[error("failed to write the snapshot to the staging directory")]
     Staging(#[source] object_store::Error),
 }
 
-/// A snapshot that was read whole.
+/// The size and checksum of a complete, verified snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Checked {
     pub(super) size: u64,
@@ -63,12 +61,12 @@ pub(super) struct Checked {
     pub(super) sha256: String,
 }
 
-/// Checks a snapshot while it goes by.
+/// Verifies a snapshot's trailing checksum incrementally.
 #[derive(Default)]
 pub(super) struct Check {
     size: u64,
     hash: Sha256,
-    /// Bytes that may be the checksum.
+    /// The last 32 bytes so far, which are the checksum if the snapshot ends here.
     last: Vec<u8>,
 }
 
@@ -135,7 +133,7 @@ async fn receive(
     check.end()
 }
 
-/// Writes a file of this size, and leaves nothing under its name before it is whole.
+/// Returns a writer with a part size suitable for a file of `size` bytes. The file appears only once it is complete.
 pub(super) fn writer(store: &Arc<dyn ObjectStore>, file: &Path, size: u64) -> BufWriter {
     let part = usize::try_from(part(size)).unwrap_or(usize::MAX);
     BufWriter::with_capacity(Arc::clone(store), file.clone(), part).with_max_concurrency(AT_ONCE)
@@ -145,19 +143,19 @@ fn part(size: u64) -> u64 {
     size.div_ceil(PARTS).next_multiple_of(1 << 20).max(PART)
 }
 
-/// Ends a file. One that was not written whole is taken back: a store keeps its parts, and wants to be paid for them.
+/// Completes the upload if `written` is `Ok`. Otherwise aborts it, because stores keep and bill for incomplete parts.
 pub(super) async fn close<T, E>(
     mut writer: BufWriter,
     written: Result<T, E>,
 ) -> object_store::Result<Result<T, E>> {
     if written.is_err() {
         if let Err(error) = writer.abort().await {
-            warn!(%error, "failed to take back an upload that was not completed");
+            warn!(%error, "failed to abort an incomplete upload");
         }
         return Ok(written);
     }
     let closed = writer.shutdown().await;
-    // What a store says is inside of what its writer says.
+    // The writer wraps the store's error in an I/O error.
     closed.map_err(|error| object_store::Error::Generic {
         store: "store",
         source: Box::new(error),
@@ -208,7 +206,7 @@ mod tests {
         assert_eq!(part(100 << 30), 12 << 20);
     }
 
-    /// A bucket that takes no part of a file.
+    /// A fake bucket that rejects every upload part and records whether the upload was aborted.
     #[derive(Clone, Debug, Default)]
     struct TakesNoPart(Arc<AtomicBool>);
 
@@ -303,7 +301,7 @@ mod tests {
         for length in [0, 20, 512, 600, whole.len() - 1] {
             assert!(check(&whole[..length], 100).is_err(), "{length}");
         }
-        // As long as a whole one.
+        // Removing a whole page leaves a valid length, so only the checksum detects it.
         let cut = [&whole[..1024], &whole[1536..]].concat();
         assert!(matches!(check(&cut, 100), Err(SnapshotFailed::Damaged)));
         let mut changed = whole;

@@ -1,9 +1,8 @@
-//! Opening a store.
+//! Opens a backup store (S3, GCS, Azure or a volume), and adds configuration hints to its errors.
 //!
-//! Owns: how each kind is reached, with which credentials, and what helps when one refuses.
-//! Always holds: credentials are those of the user's Secret or ServiceAccount. Nothing is asked of the machine that an
-//! agent runs on: what it may do is not what the user may do. A store that does not show what is in it is none:
-//! what is stored there would never be found again.
+//! Invariants: credentials come only from the user's Secret or ServiceAccount. The node's identity is never used,
+//! because it may have permissions that the user lacks. A store whose listing fails, other than with access denied, is
+//! rejected, because its backups could not be found again.
 
 mod identity;
 
@@ -33,45 +32,49 @@ use crate::{
     causes::chain,
 };
 
-/// Why a store cannot be used.
+/// An error while opening a backup store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreFailed {
-    /// The Secret lacks a key.
-    #[error("no credentials for the store: its Secret has nothing under the key {0}")]
+    /// The credentials Secret lacks a required key.
+    #[error("no credentials for the store: key {0} is missing or empty in its Secret")]
     NoCredentials(&'static str),
-    /// The pod runs as a ServiceAccount that the store's cloud does not know.
-    #[error("the store's ServiceAccount has no identity at {0}")]
+    /// The pod's ServiceAccount has no workload identity at the store's cloud provider.
+    #[error("the store's ServiceAccount has no workload identity for {0}")]
     NoIdentity(&'static str),
-    /// It does not say which account.
+    /// An Azure store uses a ServiceAccount but does not set `account`.
     #[error(
-        "the store's ServiceAccount may use more than one storage account: name one in account"
+        "an Azure store that uses a ServiceAccount must name its storage account: set the \
+         store's account field"
     )]
     NoAccount,
-    /// The cloud knows it, and gives it nothing.
+    /// The cloud provider did not issue credentials for the ServiceAccount.
     #[error("failed to get credentials for the store's ServiceAccount")]
     NotIdentified(#[source] object_store::Error),
-    /// A token that is good for all stores would go to somebody else.
+    /// The endpoint is not Azure Blob Storage, so it must not receive the workload identity token.
     #[error(
-        "the store's ServiceAccount is for Azure's own stores, and {0} is none: take out endpoint, or use a key"
+        "the store's ServiceAccount can only be used with Azure Blob Storage, not with {0}: \
+         remove endpoint, or use an account key"
     )]
     NotOfAzure(String),
-    /// It names no store, or one that cannot be.
+    /// The store's configuration is invalid, or its directory cannot be opened.
     #[error("failed to open the store")]
     Unusable(#[source] object_store::Error),
-    /// It does not answer, or not as a store does.
-    #[error("failed to list what is in the store")]
+    /// The initial listing of the store failed.
+    #[error("failed to list the objects in the store")]
     NotListed(#[source] object_store::Error),
-    /// There is nothing under the bucket's name.
+    /// The bucket or container does not exist.
     #[error(
-        "there is no {0} in the store: create it, or take its name out of the endpoint if it is there as well"
+        "{0} does not exist in the store: create it or, if the endpoint includes its name, \
+         remove the name from the endpoint"
     )]
     NoBucket(String, #[source] object_store::Error),
-    /// None is named.
+    /// No store type is configured.
     #[error("a store must have exactly one of s3, gcs, azure and volume")]
     None,
 }
 
-/// Opens a store, and looks whether it shows what is in a folder: before a member is asked for anything.
+/// Opens a store and checks that `folder` can be listed, so that a misconfiguration fails before any member is
+/// contacted.
 pub(super) async fn open(
     store: &Store,
     folder: &Path,
@@ -80,7 +83,7 @@ pub(super) async fn open(
     open_for(store, folder, context, PATIENCE).await
 }
 
-/// The same, for whom each request is tried again for so long.
+/// Opens a store like [`open_store`], but retries each request for up to `patience`.
 pub(super) async fn open_for(
     store: &Store,
     folder: &Path,
@@ -105,7 +108,7 @@ pub(super) async fn open_for(
     };
     let told = chain(&error);
     if is_refused(&error) {
-        // Whoever may store and not list can make most backups; others restore them.
+        // Credentials that can write but not list are enough for most backups; restores can use other credentials.
         Ok(opened)
     } else if told.contains("status code: 404") {
         Err(StoreFailed::NoBucket(bucket, error))
@@ -114,35 +117,35 @@ pub(super) async fn open_for(
     }
 }
 
-/// Whether these credentials may not do it.
+/// Whether the store rejected a request with HTTP 403.
 pub(super) fn is_refused(error: &object_store::Error) -> bool {
     says_refused(&chain(error))
 }
 
-/// The same of what was said about an error.
+/// Whether an error message contains HTTP status 403.
 pub(super) fn says_refused(told: &str) -> bool {
     told.contains("status code: 403")
 }
 
-/// What stores say where a field of ours is missing or wrong, and what helps.
+/// Store error messages that indicate a missing or wrong spec field, each with its fix.
 const ADVICE: [(&str, &str); 5] = [
     ("x-amz-checksum- HTTP header is required", "set checksums: true"),
     ("a header you provided implies functionality that is not implemented", "set checksums: false"),
     (
         "with an explicit deny in a resource-based policy",
-        "if the bucket's policy wants encryption to be asked for, set serverSideEncryption",
+        "if the bucket policy requires encryption headers, set serverSideEncryption",
     ),
     ("AuthorizationHeaderMalformed", "set region"),
     ("incorrectly configured region", "set region"),
 ];
 
-/// The same words, and which field of the store helps where one does.
+/// Prefixes a store's error message with the fix from `CONFIGURATION_HINTS`, if one matches.
 pub(super) fn advised(told: String) -> String {
     let lower = told.to_lowercase();
     let known = ADVICE.iter();
     let mut known = known.filter(|(said, _)| lower.contains(&said.to_lowercase()));
     match known.next() {
-        Some((_, advice)) => format!("{advice} in the store: {told}"),
+        Some((_, advice)) => format!("{advice} in the store configuration: {told}"),
         None => told,
     }
 }
@@ -153,7 +156,8 @@ fn secret<'a>(context: &'a AgentContext, variable: &'static str) -> Result<&'a s
     value.ok_or(StoreFailed::NoCredentials(variable))
 }
 
-/// The URL of a store as it was meant: a slash or a line break at its end, or no scheme.
+/// Normalizes an endpoint URL: trims whitespace and trailing slashes, and lowercases the scheme or defaults it to
+/// `https`.
 fn address(endpoint: &str) -> String {
     let endpoint = endpoint.trim().trim_end_matches('/');
     match endpoint.split_once("://") {
@@ -166,7 +170,7 @@ fn is_plain(address: &str) -> bool {
     address.starts_with("http://")
 }
 
-/// Whether a store is Amazon's own.
+/// Whether `address` is an AWS endpoint rather than another S3-compatible store.
 fn is_of_amazon(address: &str) -> bool {
     const DOMAINS: [&str; 4] = [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws"];
     let host = address.split_once("://").map_or(address, |(_, rest)| rest);
@@ -174,14 +178,14 @@ fn is_of_amazon(address: &str) -> bool {
     DOMAINS.iter().any(|domain| host.ends_with(domain))
 }
 
-/// A text of the user's, where there is one.
+/// Trims an optional field, and treats an empty value as unset.
 fn given(text: Option<&str>) -> Option<&str> {
     text.map(str::trim).filter(|it| !it.is_empty())
 }
 
 type Opened = Result<Arc<dyn ObjectStore>, StoreFailed>;
 
-/// Has a cloud say at once whether it knows a ServiceAccount: what it says later looks like a refusal of the store.
+/// Requests credentials up front, because a later failure would look like access denied by the store.
 async fn ask_for<C>(
     given: &Arc<dyn CredentialProvider<Credential = C>>,
 ) -> Result<(), StoreFailed> {
@@ -202,7 +206,7 @@ async fn s3_store(store: &S3Store, context: &AgentContext, retries: RetryConfig)
         .with_bucket_name(bucket)
         .with_region(region)
         .with_virtual_hosted_style_request(!in_path)
-        // Not every store of this kind knows it, and an agent deletes few files.
+        // Some S3-compatible stores lack bulk delete, and an agent deletes few files.
         .with_disable_bulk_delete(true)
         .with_http_connector(Given(context.http.clone()))
         .with_retry(retries);
@@ -217,7 +221,8 @@ async fn s3_store(store: &S3Store, context: &AgentContext, retries: RetryConfig)
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     if let Some(endpoint) = endpoint {
-        // The crate takes an endpoint as it is, so a bucket in the host has to stand there already.
+        // `object_store` uses the endpoint verbatim, so for virtual-hosted style the host must already include the
+        // bucket.
         let endpoint =
             if in_path { endpoint } else { endpoint.replacen("://", &format!("://{bucket}."), 1) };
         builder = builder.with_allow_http(is_plain(&endpoint)).with_endpoint(endpoint);
@@ -243,7 +248,7 @@ fn with_keys(
     })
 }
 
-/// Asks for encryption by name.
+/// Configures server-side encryption from `serverSideEncryption` and `kmsKeyId`.
 fn encrypted(builder: AmazonS3Builder, store: &S3Store) -> object_store::Result<AmazonS3Builder> {
     let key = given(store.kms_key_id.as_deref());
     let kind = store.server_side_encryption;
@@ -265,7 +270,7 @@ async fn gcs_store(store: &GcsStore, context: &AgentContext, retries: RetryConfi
     let built = if store.service_account_name.is_some() {
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
         let (Some(provider), Ok(token)) = (provider, secret(context, STORE_TOKEN_FILE)) else {
-            return Err(StoreFailed::NoIdentity("Google; set workloadIdentityProvider"));
+            return Err(StoreFailed::NoIdentity("Google Cloud: set workloadIdentityProvider"));
         };
         let given: GcpCredentialProvider = Arc::new(Exchanged::new(
             context.http.clone(),

@@ -1,7 +1,4 @@
-//! The backups that a store has of a cluster.
-//!
-//! Owns: finding them, and telling apart clusters that had one name.
-//! Always holds: which backup somebody means is never guessed: where several clusters have one, they are listed.
+//! Lists and reads a cluster's backups in a store. Clusters that had the same name are kept apart by UID.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,28 +17,30 @@ use super::{
     store::is_refused,
 };
 
-/// Why it is not known what a store has.
+/// An error while listing the backups in a store or reading a manifest.
 #[derive(Debug, thiserror::Error)]
 pub enum Unknown {
-    /// It does not answer, or refuses.
+    /// A read from the store failed.
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
-    /// These credentials may not ask.
+    /// The credentials lack permission to list objects.
     #[error(
-        "the credentials may not list what is in the store, so nobody can tell which backups it has: allow that (s3:ListBucket on the bucket, storage.objects.list)"
+        "the store's credentials are not allowed to list objects, so existing backups cannot be \
+         found: grant s3:ListBucket on the bucket, or storage.objects.list"
     )]
     NotListed(#[source] object_store::Error),
-    /// What stands there is no manifest.
-    #[error("failed to understand {0}, which tells of a backup")]
+    /// The file is not a valid manifest.
+    #[error("failed to parse backup manifest {0}")]
     Damaged(String, #[source] serde_json::Error),
-    /// A later release has made it.
+    /// The manifest has a format version from a later release.
     #[error(
-        "backup {name} has format {format}, and this release reads {PACKED_FORMAT}: use a newer operator"
+        "backup {name} has format version {format}, but this release supports only up to \
+         {PACKED_FORMAT}: use a newer operator"
     )]
     Format {
-        /// Its name.
+        /// The path of the manifest.
         name: String,
-        /// Its format.
+        /// The manifest's format version.
         format: u32,
     },
 }
@@ -49,14 +48,13 @@ pub enum Unknown {
 /// A backup in a store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stored {
-    /// What is known of it.
     pub manifest: Manifest,
-    /// Where that stands.
+    /// The path of the manifest in the store.
     pub(super) file: Path,
 }
 
 impl Stored {
-    /// Its snapshot: beside the manifest, whatever path that names.
+    /// Returns the snapshot's path. It is derived from the manifest's location, not from its `path` field.
     pub(super) fn database(&self) -> Path {
         beside(&self.file, MANIFEST, self.manifest.ending())
     }
@@ -69,7 +67,7 @@ impl fmt::Display for Stored {
     }
 }
 
-/// Some backups, for a message that has to be short.
+/// Formats the first few `backups` for an error message.
 pub(super) fn list(backups: &[Stored]) -> String {
     const TOLD: usize = 5;
     let told: Vec<String> = backups.iter().take(TOLD).map(Stored::to_string).collect();
@@ -78,7 +76,7 @@ pub(super) fn list(backups: &[Stored]) -> String {
     format!("{}{more}", told.join(", "))
 }
 
-/// Every file of a cluster's full backups and of its log, and those of each cluster of its name where no UID is given.
+/// Lists a cluster's backup and change log files. If `cluster` has no UID, includes every cluster with that name.
 pub(super) async fn listed(
     store: &Arc<dyn ObjectStore>,
     cluster: &Name,
@@ -93,7 +91,7 @@ pub(super) async fn listed(
             false => Unknown::Read(folder.to_string(), error),
         })?;
         let is_one = |file: &ObjectMeta| {
-            // The log has a folder of its own, and one for each history.
+            // Log files are two levels deeper, in `log/HISTORY/`.
             let deeper = if Span::read(&file.location).is_some() { 2 } else { 0 };
             file.location.parts().count() == depth + deeper
         };
@@ -102,12 +100,12 @@ pub(super) async fn listed(
     Ok(found)
 }
 
-/// What a store has of a cluster.
+/// The files that a store has for one cluster UID.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OfCluster {
-    /// The manifests of its full backups, the newest first.
+    /// The manifests of the full backups, newest first.
     pub(super) manifests: Vec<Path>,
-    /// The files of its log, by their first revision.
+    /// The change log files of each history, sorted by first revision.
     pub(super) log: BTreeMap<History, Vec<File>>,
     /// Every file that was listed.
     all: BTreeSet<Path>,
@@ -120,7 +118,7 @@ impl OfCluster {
     }
 }
 
-/// Files of a log by whose they are, each by their first revision.
+/// Groups the change log files among `files` by history, sorted by first revision.
 pub(super) fn logs<'a>(files: impl IntoIterator<Item = &'a Path>) -> BTreeMap<History, Vec<File>> {
     let mut found: BTreeMap<History, Vec<File>> = BTreeMap::new();
     for file in files {
@@ -132,7 +130,7 @@ pub(super) fn logs<'a>(files: impl IntoIterator<Item = &'a Path>) -> BTreeMap<Hi
     found
 }
 
-/// What there is of each cluster that had this name, by its UID.
+/// Lists the files of each cluster that had this name, keyed by UID.
 pub(super) async fn by_uid(
     store: &Arc<dyn ObjectStore>,
     cluster: &Name,
@@ -150,7 +148,7 @@ pub(super) async fn by_uid(
         let log = logs(&files);
         let manifests = files.iter().filter(|it| it.as_ref().ends_with(MANIFEST));
         let mut manifests: Vec<Path> = manifests.cloned().collect();
-        // Names begin with the time.
+        // File names start with the timestamp, so this sorts the newest first.
         manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
         OfCluster { manifests, log, all: files.into_iter().collect() }
     };
@@ -158,7 +156,7 @@ pub(super) async fn by_uid(
     Ok(found.filter(|(_, it)| !it.manifests.is_empty() || !it.log.is_empty()).collect())
 }
 
-/// The backups of this name among some files of one cluster, in their order.
+/// Reads the manifests among `files` that belong to a backup called `name`, preserving their order.
 pub(super) async fn named(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],
@@ -175,7 +173,7 @@ pub(super) async fn named(
     Ok(found)
 }
 
-/// Reads what is known of a backup.
+/// Reads and parses the manifest at `file`.
 pub(super) async fn read(store: &Arc<dyn ObjectStore>, file: &Path) -> Result<Stored, Unknown> {
     let failed = |error| Unknown::Read(file.to_string(), error);
     let text = store.get(file).await.map_err(failed)?.bytes().await;
@@ -191,20 +189,21 @@ pub(super) async fn read(store: &Arc<dyn ObjectStore>, file: &Path) -> Result<St
         serde_json::from_slice(&text).map_err(|error| Unknown::Damaged(file.to_string(), error))?;
     let path = beside(file, MANIFEST, manifest.ending()).to_string();
     Ok(Stored {
-        // Earlier releases wrote down another one than that where it is.
+        // Earlier releases recorded a path that differs from the actual location.
         manifest: Manifest { path, ..manifest },
         file: file.clone(),
     })
 }
 
-/// The same; None for what nobody can read here, as after a fault of the store, or from a later release: others may do.
+/// Reads the manifest at `file`. Returns `None` if it is corrupt or from a later release, so that the caller can try
+/// other backups.
 pub(super) async fn read_sound(
     store: &Arc<dyn ObjectStore>,
     file: &Path,
 ) -> Result<Option<Stored>, Unknown> {
     match read(store, file).await {
         Err(why @ (Unknown::Damaged(..) | Unknown::Format { .. })) => {
-            warn!(%why, "passing over a backup");
+            warn!(%why, "skipping an unreadable backup");
             Ok(None)
         }
         read => read.map(Some),

@@ -15,7 +15,7 @@ const REASON: &str = "\nreason=";
 pub(crate) struct Success {
     #[serde(flatten)]
     pub(crate) done: Done,
-    /// Only after a restore, and not from earlier builds.
+    /// The state that a restore produced. Absent for other agents and in messages from earlier builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reached: Option<Reached>,
 }
@@ -38,12 +38,13 @@ pub(crate) struct Reached {
     pub(crate) skipped: Vec<String>,
 }
 
-/// The termination message of a failed backup.
+/// Appends a machine-readable `reason` to the termination message of a failed backup.
 pub(super) fn with_reason(message: &str, reason: BackupWaitReason) -> String {
     format!("{message}{REASON}{}", json!(reason).as_str().unwrap_or_default())
 }
 
-/// Separates such a message from its reason. Messages of Kubernetes and of earlier builds have none.
+/// Splits a termination message into its text and its reason. Messages from Kubernetes and from earlier builds have no
+/// reason.
 pub(crate) fn split_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
     let Some((text, name)) = message.rsplit_once(REASON) else { return (message, None) };
     let reason = serde_json::from_value(Value::from(name.trim()));

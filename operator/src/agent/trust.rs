@@ -1,8 +1,8 @@
-//! Whom an agent trusts when it connects to a store over TLS.
+//! TLS verification for connections to a backup store. Trusts Mozilla's root CAs, the system's, and `ca.crt` in the
+//! store's Secret.
 //!
-//! Owns: the authorities: Mozilla's, those of the machine, and those that the store's Secret names.
-//! Always holds: what the Secret names can be read, or is refused by name. A certificate that it names is trusted
-//! itself too, since many stores show one that they have signed themselves.
+//! Invariants: an unparsable `ca.crt` is an error. A certificate in it is also accepted as the server's own, because
+//! many stores use a self-signed one.
 
 use std::{error::Error, io, sync::Arc};
 
@@ -22,7 +22,7 @@ use x509_parser::parse_x509_certificate;
 use super::NoHttp;
 use crate::tls::read_bundle;
 
-/// What TLS does, with these authorities beside the usual ones.
+/// Builds a TLS client configuration that trusts the certificates in `own` in addition to the default root CAs.
 pub(super) fn client_config(own: &[u8]) -> Result<ClientConfig, NoHttp> {
     let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -94,12 +94,12 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// What TLS has against the other side, if that is why there is no connection. Waiting does not help then.
+/// Returns the TLS error in the source chain of `error`, if any. Retrying does not fix such errors.
 pub(super) fn objection<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     if let Some(found) = error.downcast_ref() {
         return Some(found);
     }
-    // An error inside of this one is not its source, but what that has for a source.
+    // `io::Error::source` skips the wrapped error, so use `get_ref` to reach it.
     let inside = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
     match inside {
         Some(inside) => objection(inside),

@@ -1,7 +1,6 @@
-//! The two files of a backup on their way into the store.
+//! Uploads a backup's snapshot and manifest to the store.
 //!
-//! Owns: packing the snapshot while it is sent, and seeing that all of it has arrived.
-//! Always holds: nothing is left under its name that is not whole.
+//! Invariants: an incomplete file never appears under its final name.
 
 use std::sync::Arc;
 
@@ -16,7 +15,7 @@ use super::{
     snapshot,
 };
 
-/// Stores the snapshot where its manifest says.
+/// Compresses, encrypts and uploads the staged snapshot to `manifest.path`, then verifies the stored size.
 pub(super) async fn upload(
     staging: &Arc<dyn ObjectStore>,
     file: &Path,
@@ -32,7 +31,7 @@ pub(super) async fn upload(
         let mut sent = 0;
         while let Some(piece) = pieces.try_next().await.map_err(failed)? {
             let packed = packer.put(&piece)?;
-            // A writer would keep each empty piece until its part is full.
+            // The writer would buffer every empty chunk until its part is full.
             if !packed.is_empty() {
                 sent += packed.len() as u64;
                 writer.put(packed.into()).await.map_err(failed)?;
@@ -54,13 +53,13 @@ pub(super) async fn upload(
     Ok(())
 }
 
-/// It is a path already: what has to be escaped in it is.
+/// Parses `manifest.path`, which is already escaped.
 fn place(manifest: &Manifest) -> Result<Path, BackupFailed> {
     let path = Path::parse(&manifest.path);
     path.map_err(|error| BackupFailed::Upload(manifest.path.clone(), error.into()))
 }
 
-/// From now on it is a backup.
+/// Writes the manifest, which commits the backup.
 pub(super) async fn note_down(
     store: &Arc<dyn ObjectStore>,
     manifest: &Manifest,

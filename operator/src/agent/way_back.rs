@@ -1,8 +1,8 @@
-//! Whether a cluster can go back to where its user wants it.
+//! The preflight check for an in-place restore, run by the backup that precedes it. Verifies that the store can reach
+//! the restore target and that the keys decrypt every file needed.
 //!
-//! Owns: what the backup before a restore in place finds out beside its own work: that the store leads there, and that
-//! there is a key for each file on the way.
-//! Always holds: a key that is missing is told before whatever else went wrong, since the user may go without this backup.
+//! Invariants: a missing key is reported before any other error, because the user may choose to restore without this
+//! backup.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::{
     packing::Identities,
 };
 
-/// How the backup has ended, unless there is no way back.
+/// Returns the backup's result `made`, unless the target of the restore that follows cannot be restored.
 pub(super) async fn check(
     job: &BackupJob,
     context: &AgentContext,
@@ -47,7 +47,7 @@ pub(super) async fn check(
         Err(why @ (FetchFailed::Encrypted(..) | FetchFailed::Keys(_))) => {
             Err(BackupFailed::NoKey(goal, why.into()))
         }
-        // A failure of the upload would be taken for a sign that the keys fit.
+        // Reporting an upload failure instead would wrongly imply that the keys match.
         Err(why) if !job.identities.is_empty() => Err(BackupFailed::NoWay(goal, why.into())),
         Err(why) => made.and(Err(BackupFailed::NoWay(goal, why.into()))),
     }

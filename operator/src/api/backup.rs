@@ -1,8 +1,7 @@
 //! The `EtcdBackup` resource.
 //!
-//! Owns: the Rust types from which its schema is generated.
-//! Always holds: an EtcdBackup is a view of what is in a store. It outlives its cluster, since that is the day on
-//! which it is needed; deleting it deletes no data.
+//! Invariants: an EtcdBackup is a view of a backup in a store. It outlives its cluster, because it is needed most when
+//! the cluster is lost. Deleting it deletes no data.
 
 use std::sync::LazyLock;
 
@@ -52,14 +51,14 @@ pub struct EtcdBackupSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<Store>,
 
-    /// What was written and cannot be, in words for people.
+    /// The validation errors found while deserializing the spec.
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 }
 
 impl<'de> Deserialize<'de> for EtcdBackupSpec {
-    /// Never fails for what is in a field; see [`super::input`].
+    /// Records invalid fields in `refused` instead of failing; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| schema_of_spec(&EtcdBackup::crd()));
         let mut input = Input::read(Value::deserialize(written)?, &SCHEMA);
@@ -92,7 +91,7 @@ pub struct EtcdBackupStatus {
     /// Summary of the backup's state.
     #[serde(default)]
     pub phase: BackupPhase,
-    /// What is waited for, or why the backup failed.
+    /// The reason why the backup is waiting or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The kind of problem that `message` describes.
@@ -101,25 +100,26 @@ pub struct EtcdBackupStatus {
     /// Number of pods that were started for the backup.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub attempts: u32,
-    /// Where the snapshot is.
+    /// Location of the snapshot in the backup store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
-    /// The store that has it.
+    /// The store that holds the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<Store>,
     /// The cluster that was backed up, as NAMESPACE/NAME/UID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// ID of the etcd cluster that there was when the backup was asked for. No other one is backed up in its place.
+    /// ID of the etcd cluster at the time the backup was requested. A cluster with a different ID is never backed up
+    /// instead.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Revision of etcd: every write up to it is in the backup.
+    /// etcd revision of the backup. It contains every write up to this revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// Revision up to which the history had been compacted by then.
+    /// Revision up to which etcd's history was compacted when the backup was taken.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compact_revision: Option<i64>,
-    /// Hash of all keys at that revision, as `etcdctl endpoint hashkv` prints it.
+    /// Hash of all keys at `revision`, as `etcdctl endpoint hashkv` prints it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<u32>,
     /// Size of the snapshot in bytes, before it is compressed.
@@ -128,13 +128,14 @@ pub struct EtcdBackupStatus {
     /// SHA-256 of the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
-    /// Version of etcd that the member ran.
+    /// etcd version of the member that was backed up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
-    /// Whether etcd's authentication was on. Clients of a cluster that begins with the backup then need certificates.
+    /// Whether etcd authentication was enabled. If so, clients of a cluster restored from this backup need
+    /// certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,
-    /// When the backup was complete.
+    /// Time at which the backup completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub completed: Option<Time>,
@@ -160,31 +161,31 @@ pub enum BackupWaitReason {
 }
 
 impl EtcdBackupStatus {
-    /// The same with this explanation of why the backup is not complete.
+    /// Returns this status with the `reason` and `message` that explain why the backup is not complete.
     pub(crate) fn because(self, reason: BackupWaitReason, message: String) -> Self {
         Self { reason: Some(reason), message: Some(message), ..self }
     }
 
-    /// Whether it takes a secret key to read the backup.
+    /// Whether the backup is encrypted, so that restoring it needs a secret key.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.location.as_ref().is_some_and(|it| it.ends_with(ENCRYPTED))
     }
 }
 
-/// The annotation of an EtcdBackup that is complete, with the time at which it was asked for. Who copies the object, copies
-/// that too, and the copy stands for the same data.
+/// The annotation that records when a completed EtcdBackup was requested. A copy of the object keeps it, and so refers
+/// to the same data.
 pub(crate) const ASKED_AT: &str = "etcd.etcd.io/asked-at";
 
 impl EtcdBackup {
-    /// When the backup was asked for that this object stands for.
+    /// Returns the time at which the backup was requested: the `asked-at` annotation, or else the creation timestamp.
     pub(crate) fn asked_at(&self) -> Option<Timestamp> {
         let noted = self.metadata.annotations.as_ref().and_then(|it| it.get(ASKED_AT));
         let noted = noted.and_then(|it| it.parse().ok());
         noted.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
-    /// Whether it says itself that it was asked for before it was created.
+    /// Whether this object is a copy of another EtcdBackup, that is, its request time precedes its creation.
     pub(crate) fn is_copy(&self) -> bool {
         self.asked_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }
@@ -193,19 +194,19 @@ impl EtcdBackup {
 /// Summary of the backup's state.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum BackupPhase {
-    /// It has not begun.
+    /// The backup has not started.
     #[default]
     Pending,
-    /// A pod makes it.
+    /// A pod is taking the backup.
     Running,
-    /// It is in the store.
+    /// The backup is in the store.
     Completed,
-    /// It was given up. A new EtcdBackup makes another one.
+    /// The backup failed and will not be retried. Create a new EtcdBackup to try again.
     Failed,
 }
 
 impl BackupPhase {
-    /// Whether nothing more will be done.
+    /// Whether the phase is terminal: `Completed` or `Failed`.
     #[must_use]
     pub fn is_final(self) -> bool {
         matches!(self, Self::Completed | Self::Failed)

@@ -1,6 +1,4 @@
-//! What users say of backups in an EtcdCluster.
-//!
-//! Owns: the types of `spec.backup`, and their defaults.
+//! The types and defaults of an EtcdCluster's `spec.backup`.
 
 use jiff::{SignedDuration, Span, SpanRelativeTo};
 use kube::KubeSchema;
@@ -9,64 +7,64 @@ use serde::{Deserialize, Serialize};
 
 use super::{Encryption, SecretReference, Store};
 
-/// Backups of the cluster.
+/// Backup configuration of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupOptions {
-    /// Where backups are stored.
+    /// The bucket or volume in which backups are stored.
     pub store: Store,
-    /// When backups are made, in UTC: minute, hour, day of the month, month and day of the week, as in
-    /// `0 */6 * * *`. Left out, only EtcdBackup objects make backups.
+    /// Cron schedule for backups, in UTC: minute, hour, day of month, month and day of week, for example `0 */6 * * *`.
+    /// If unset, backups are taken only for EtcdBackup objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 100))]
     pub schedule: Option<String>,
-    /// Which scheduled backups are kept. Backups made by hand are kept until they are deleted in the store.
+    /// Retention policy for scheduled backups. Manual backups are kept until you delete them from the store.
     #[serde(default)]
     pub keep: Keep,
-    /// Age of the latest backup at which the condition BackedUp becomes False, as in `13h` or `90m`. By
-    /// default that is an hour after the second scheduled backup in a row that is missing.
+    /// Age of the latest backup at which the BackedUp condition becomes False, for example `13h` or `90m`. Defaults to
+    /// one hour after the second consecutive missed scheduled backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = 32))]
     pub max_age: Option<String>,
-    /// When the latest backup is proven, in UTC and written as the schedule is: it is restored into a cluster of
-    /// one member of its own, compared with what was backed up, and that cluster is deleted. Left out, never.
+    /// Cron schedule for restore tests (drills), in UTC. A drill restores the latest backup into a temporary one-member
+    /// cluster, compares it with the backed-up data, and deletes that cluster. If unset, no drills run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 100))]
     pub drill: Option<String>,
-    /// Store every write within seconds, and be able to go back to any moment. `{}` is enough. Left out, what is written
-    /// after the latest backup is in none.
+    /// Continuous backup: stores every write within seconds and enables point-in-time recovery. `{}` enables it with
+    /// defaults. If unset, writes after the latest full backup are not backed up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuous: Option<Continuous>,
-    /// How full backups are compressed. Left out, they are not.
+    /// Compression of full backups. If unset, they are not compressed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression: Option<Compression>,
-    /// Encrypt all backups of the cluster and its log for keys of your own, whichever store they go to. Left out, whoever
-    /// reads the store reads the data.
+    /// Encrypts all full backups and the change log with your own keys, in any store. If unset, anyone who can read the
+    /// store can read the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
-    /// A Secret with files of `age-keygen`, for drills and restores of what is encrypted. Backups are made without it.
+    /// Secret with `age-keygen` key files, used to decrypt backups for drills and restores. Not needed to take backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity_secret_ref: Option<SecretReference>,
 }
 
-/// How full backups are compressed. Left out, they are not.
+/// Compression of full backups. If unset, they are not compressed.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
-    /// As `.db.zst`.
+    /// Compress snapshots with zstd and store them as `.db.zst`.
     Zstd,
-    /// They are stored as etcd sends them.
+    /// Store snapshots uncompressed.
     Disabled,
 }
 
-/// How every write is stored.
+/// Settings for continuous backup and point-in-time recovery.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Continuous {
-    /// Time until a write is stored, from `1s` to `5m`.
+    /// Interval at which new writes are uploaded to the store, from `1s` to `5m`.
     #[serde(default = "interval")]
     #[schemars(length(min = 2, max = 32))]
     pub interval: String,
-    /// For how long every moment can be gone back to, as in `36h` or `7d`.
+    /// Length of the point-in-time recovery window, for example `36h` or `7d`.
     #[serde(default = "keep")]
     #[schemars(length(min = 2, max = 32))]
     pub keep: String,
@@ -87,13 +85,13 @@ impl Default for Continuous {
 }
 
 impl Continuous {
-    /// The seconds until a write is stored; None where it is no such time.
+    /// Returns `interval` in seconds, or `None` if it is not a duration from 1 second to 5 minutes.
     pub(crate) fn seconds(&self) -> Option<i64> {
         let interval = duration(&self.interval)?.as_secs();
         (1..=300).contains(&interval).then_some(interval)
     }
 
-    /// The hours for which every moment stays within reach; None where it is no such time.
+    /// Returns `keep` in whole hours, or `None` if it is not a duration of at least one hour.
     pub(crate) fn hours(&self) -> Option<i64> {
         Some(duration(&self.keep)?.as_hours()).filter(|it| *it > 0)
     }
@@ -104,19 +102,20 @@ fn duration(text: &str) -> Option<SignedDuration> {
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()
 }
 
-/// Which scheduled backups are kept: those that any of the three numbers keeps. The latest one always is.
+/// Retention policy for scheduled backups. A backup is kept if `last`, `daily` or `weekly` selects it. The latest
+/// backup is always kept.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Keep {
-    /// Number of latest backups.
+    /// Number of most recent backups to keep.
     #[serde(default = "last")]
     #[schemars(range(min = 0, max = 1000))]
     pub last: u32,
-    /// Number of days of which the last backup is kept.
+    /// Number of days for which to keep the last backup of the day.
     #[serde(default = "daily")]
     #[schemars(range(min = 0, max = 1000))]
     pub daily: u32,
-    /// Number of weeks of which the last backup is kept.
+    /// Number of weeks for which to keep the last backup of the week.
     #[serde(default = "weekly")]
     #[schemars(range(min = 0, max = 1000))]
     pub weekly: u32,

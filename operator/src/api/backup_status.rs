@@ -1,6 +1,4 @@
-//! What an EtcdCluster tells of its backups.
-//!
-//! Owns: the types of `status.backup`.
+//! The types of an EtcdCluster's `status.backup`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -8,67 +6,67 @@ use serde::{Deserialize, Serialize};
 
 use super::schema;
 
-/// What the status of a cluster says of its backups.
+/// Status of the cluster's backups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupStatus {
     /// Name of the latest complete backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<String>,
-    /// Time as of which it has the data.
+    /// Time as of which the latest backup has the cluster's data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub time: Option<Time>,
-    /// Revision up to which it has every write.
+    /// Revision up to which the latest backup contains every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// The last time of the schedule for which a backup was begun.
+    /// Most recent scheduled time for which a backup was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,
-    /// When the next one is due.
+    /// Time at which the next scheduled backup is due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub next: Option<Time>,
-    /// The last drill.
+    /// Status of the last restore test (drill).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill: Option<DrillStatus>,
-    /// Whether every write is stored, where that is wanted.
+    /// Status of continuous backup, if it is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuous: Option<ContinuousStatus>,
 }
 
-/// How far the writes of a cluster are stored.
+/// Status of continuous backup.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ContinuousStatus {
-    /// Whether all writes but those of the last seconds are in the store.
+    /// Whether continuous backup is up to date: the store has all writes except those of the last few seconds.
     pub following: bool,
-    /// From when on every moment can be gone back to, unless `keep` has ended that since.
+    /// Earliest time available for point-in-time recovery, unless it has since left the `keep` window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub since: Option<Time>,
 }
 
-/// How the last drill of a cluster's backups went.
+/// Result of the last restore test (drill).
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct DrillStatus {
-    /// The last time of its schedule for which a drill was begun.
+    /// Most recent scheduled time for which a drill was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,
     /// The backup that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
-    /// When it came to its end.
+    /// Time at which the drill finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub ended: Option<Time>,
     /// Whether the restored cluster had everything that was backed up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passed: Option<bool>,
-    /// Why it had not, or why that could not be found out.
+    /// The reason why the drill failed or was inconclusive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -1,6 +1,4 @@
-//! With what a new cluster begins: a backup, or an etcd cluster that runs.
-//!
-//! Owns: the types of `spec.bootstrap`.
+//! The types of `spec.bootstrap`, which initializes a new cluster from a backup or by joining a running etcd cluster.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -8,50 +6,51 @@ use serde::{Deserialize, Serialize};
 use super::{SecretReference, Store, schema};
 use crate::moment::Moment;
 
-/// With what a new cluster begins.
+/// Source of a new cluster's initial data.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Bootstrap {
-    /// The backup to begin with. It counts only before the cluster has begun.
+    /// The backup to restore. Ignored once the cluster has been bootstrapped.
     #[serde(default, skip_serializing_if = "Restore::is_nothing")]
     pub restore: Restore,
-    /// An etcd cluster that runs, whoever runs it: the members of this one join it, and it goes on without the others once
-    /// the user has them removed. It counts only before the cluster has begun.
+    /// A running etcd cluster to migrate from, however it is managed. This cluster's members join it, and take over
+    /// once you approve the removal of the external members. Ignored once the cluster has been bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join: Option<Join>,
 }
 
-/// An etcd cluster that runs.
+/// A running etcd cluster to join.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Join {
-    /// URLs at which it serves clients, for example http://etcd.shop.svc:2379. One is enough: its members tell the rest.
+    /// Client URLs of the running cluster, for example http://etcd.shop.svc:2379. One is enough: the other members are
+    /// discovered from it.
     #[schemars(length(min = 1, max = 32), inner(length(min = 1, max = 512)))]
     pub endpoints: Vec<String>,
 }
 
-/// What to begin with: an EtcdBackup of the same namespace, or, out of a store, either the backup of a cluster or a file
-/// that etcd's own tools have made.
+/// The source to restore from: an EtcdBackup in the same namespace, a cluster's backup in a store, or a snapshot file
+/// or data directory written by etcd.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Restore {
     /// An EtcdBackup in the same namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ref: Option<BackupReference>,
-    /// The store that has the backup.
+    /// The store that holds the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<Store>,
-    /// The cluster whose backup is taken, as NAMESPACE/NAME. It need not exist any more.
+    /// The cluster whose backup to restore, as NAMESPACE/NAME. It does not have to exist any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 200))]
     pub cluster: Option<String>,
-    /// A snapshot that `etcdctl snapshot save` has made, or the file `db` of a member: its path in the store, below the
-    /// prefix or subPath.
+    /// Path of an `etcdctl snapshot save` snapshot or of a member's `db` file, relative to the store's prefix or
+    /// subPath.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub file: Option<String>,
-    /// The data dir of a member that does not run, on a volume: the folder that has `member` in it, below the subPath. What is
-    /// only in the member's log comes back too. Kubernetes has to be 1.29 or later for it.
+    /// Data directory of a stopped member on a volume: the directory that contains `member`, relative to the subPath.
+    /// Writes that are only in the member's WAL are restored too. Requires Kubernetes 1.29 or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub data_dir: Option<String>,
@@ -59,12 +58,12 @@ pub struct Restore {
     #[serde(default = "latest")]
     #[schemars(length(min = 1, max = 253))]
     pub from: String,
-    /// Moment to go back to: a revision of etcd, or a time such as 2026-12-20T10:03:00Z where every write was stored. Left
-    /// out, everything that is in the backup comes back; with `latest`, also what was written since, as far as it was stored.
+    /// Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
+    /// whole backup is restored; with `latest`, so are all later writes that continuous backup has stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::number_or_text")]
     pub to: Option<serde_json::Value>,
-    /// A Secret with files of `age-keygen`, where the backup is encrypted. Defaults to `spec.backup.identitySecretRef`.
+    /// Secret with the `age-keygen` key files that decrypt the backup. Defaults to `spec.backup.identitySecretRef`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity_secret_ref: Option<SecretReference>,
 }
@@ -85,22 +84,22 @@ impl Default for Restore {
 }
 
 impl Restore {
-    /// Whether it names no backup at all.
+    /// Whether no restore is configured: every field has its default value.
     #[must_use]
     pub fn is_nothing(&self) -> bool {
         *self == Self::default()
     }
 
-    /// That of an EtcdBackup in the same namespace.
+    /// Returns a restore from the EtcdBackup `name` in the same namespace.
     #[must_use]
     pub fn of_backup(name: &str) -> Self {
         Self { backup_ref: Some(BackupReference { name: name.to_owned() }), ..Self::default() }
     }
 
-    /// The moment to go back to, if there is one.
+    /// Parses `to` as a restore target. Returns `None` if it is unset.
     ///
     /// # Errors
-    /// In words for people, when what was written is none.
+    /// Returns a user-facing message if `to` is neither a revision nor a time.
     pub fn moment(&self) -> Result<Option<Moment>, String> {
         let Some(to) = &self.to else {
             return Ok(None);
@@ -134,7 +133,7 @@ mod tests {
     fn a_moment_is_a_number_or_text_and_all_else_is_named() {
         let to = |to| {
             let restore = json!({"backupRef": {"name": "b"}, "to": to});
-            serde_json::from_value::<Restore>(restore).expect("it is taken").moment()
+            serde_json::from_value::<Restore>(restore).expect("any value deserializes").moment()
         };
         for written in [json!(812_344), json!("812344"), json!(" 812344\n")] {
             assert_eq!(to(written), Ok(Some(Moment::Revision(812_344))));
@@ -143,7 +142,7 @@ mod tests {
         assert!(matches!(time, Some(Moment::Time(_))));
         assert_eq!(to(json!(null)), Ok(None));
         for wrong in [json!(0), json!(-5), json!("yesterday"), json!("2026-12-20T10:03:00")] {
-            let told = to(wrong.clone()).expect_err("no moment");
+            let told = to(wrong.clone()).expect_err("an invalid target");
             let written = wrong.as_str().map_or_else(|| wrong.to_string(), str::to_owned);
             assert!(told.contains(&written), "{told}");
         }

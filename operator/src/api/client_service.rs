@@ -1,7 +1,6 @@
-//! The Service for clients, as users want it.
+//! The type and validation of `spec.clientService`.
 //!
-//! Owns: what may be said of it.
-//! Always holds: it leads to the members' port for clients, whatever is said.
+//! Invariants: users cannot override the selector or ports, so the Service always targets the members' client port.
 
 use k8s_openapi::api::core::v1::ServiceSpec;
 use kube::KubeSchema;
@@ -10,32 +9,33 @@ use serde_json::{Map, Value, json};
 
 use super::{PodMetadata, kubernetes::refusal, schema};
 
-/// Fields that say where the Service leads.
+/// The Service spec fields that control routing, which users cannot set.
 const OURS: [&str; 4] = ["selector", "publishNotReadyAddresses", "externalName", "ports"];
 
-/// Types that have an address in the cluster.
+/// The Service types that have a cluster IP.
 const KINDS: [&str; 3] = ["ClusterIP", "NodePort", "LoadBalancer"];
 
-/// The Service for clients.
+/// Customization of the client Service.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientService {
-    /// Labels and annotations to add to it.
+    /// Labels and annotations to add to the Service.
     #[serde(default)]
     pub metadata: PodMetadata,
-    /// Fields of its spec, as in `type: LoadBalancer`. Its selector and ports are the operator's.
+    /// Fields to set in the Service's spec, for example `type: LoadBalancer`. The operator manages the selector and
+    /// ports.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "schema::anything")]
     pub spec: Map<String, Value>,
 }
 
 impl ClientService {
-    /// Whether nothing is said of it.
+    /// Whether the user has set neither metadata nor spec fields.
     pub(crate) fn is_usual(&self) -> bool {
         self.metadata.is_empty() && self.spec.is_empty()
     }
 
-    /// What is wrong, below the field.
+    /// Returns a message for each invalid setting in `spec.clientService`.
     pub(super) fn broken(&self) -> Vec<String> {
         let place = "spec.clientService";
         let mut broken = Vec::new();
@@ -45,14 +45,16 @@ impl ClientService {
         }
         if let Some(field) = OURS.into_iter().find(|it| self.spec.contains_key(*it)) {
             broken.push(format!(
-                "{place}.spec.{field} is set by the operator: make a Service of your own beside this one"
+                "{place}.spec.{field} is set by the operator: remove it, or create a separate \
+                 Service"
             ));
         }
         let kind = self.spec.get("type").and_then(Value::as_str).unwrap_or(KINDS[0]);
         let has_address = self.spec.get("clusterIP").is_none_or(|it| it != "None");
         if !KINDS.contains(&kind) || !has_address {
             broken.push(format!(
-                "{place}.spec must have an address: its type is one of {}",
+                "{place}.spec must have a cluster IP: do not set clusterIP to None, and use one \
+                 of the types {}",
                 KINDS.join(", ")
             ));
         }

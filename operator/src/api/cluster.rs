@@ -1,7 +1,6 @@
-//! What users write: the spec of an `EtcdCluster`.
+//! The `EtcdCluster` spec and its defaults.
 //!
-//! Owns: its fields, and what stands for those that are left out.
-//! Always holds: a spec can be read whatever is in it; what cannot be is named in it.
+//! Invariants: invalid fields never fail deserialization. They are recorded in the spec as validation errors.
 
 use std::sync::LazyLock;
 
@@ -21,14 +20,13 @@ use super::{
 };
 use crate::version::DEFAULT_VERSION;
 
-/// Most members that a cluster may have. Every write waits for a majority of the voters, so more
-/// members than this only make it slower.
+/// The maximum number of members. Every write waits for a majority of the voters, so larger clusters are only slower.
 pub const MAX_SIZE: u32 = 9;
 
-/// Annotation of an EtcdCluster: its members are left as they are.
+/// The EtcdCluster annotation that stops the operator from changing the cluster's members.
 pub const PAUSED: &str = "etcd.etcd.io/paused";
 
-/// Annotation that has the members stopped that it names, with commas between them. Their pods and volumes stay.
+/// The EtcdCluster annotation with a comma-separated list of members to stop. Their pods and volumes are kept.
 pub const FENCED: &str = "etcd.etcd.io/fenced";
 
 /// Desired state of the etcd cluster.
@@ -70,9 +68,9 @@ pub const FENCED: &str = "etcd.etcd.io/fenced";
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message(
         "metadata.name must begin with a letter and have only lower-case letters, digits and `-`: Services are named after it"
     ),
-    // Only of the name, which nobody can type wrongly into an object that is there. Tools that apply a manifest by
-    // force take a refusal for a field that cannot be changed, delete the cluster and make an empty one. So what is
-    // wrong with a spec is told in a condition.
+    // Only the name is validated here, because it cannot change on an existing object. Tools that force-apply a
+    // manifest treat a rejection as an immutable field, delete the cluster and create an empty one. Spec errors are
+    // therefore reported in a condition.
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdClusterSpec {
@@ -106,14 +104,14 @@ pub struct EtcdClusterSpec {
     #[serde(default)]
     pub options: EtcdOptions,
 
-    /// Whether the operator defragments members, which gives the space back that compaction has freed. A member
-    /// answers nobody while that lasts, about a second for 100 MiB; the leader hands over before. Left out, it is
+    /// Whether the operator defragments members to reclaim the space that compaction has freed. A member serves no
+    /// requests meanwhile, for about one second per 100 MiB; a leader transfers leadership first. Defaults to
     /// Automatic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defragmentation: Option<Defragmentation>,
 
-    /// When healthy members may be restarted or defragmented. By default, at any time. What is broken is repaired, and
-    /// members are added and removed, whatever this says.
+    /// Limits when healthy members may be restarted or defragmented. By default, at any time. Repairs and scaling are
+    /// not restricted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<Maintenance>,
 
@@ -125,37 +123,37 @@ pub struct EtcdClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_service: Option<ClientService>,
 
-    /// TLS between clients and members, and among members. Left out, everybody connects without it, and whoever
-    /// reaches the ports can read and write everything.
+    /// TLS for client and peer connections. If unset, connections are unencrypted, and anyone who can reach the ports
+    /// can read and write all data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsOptions>,
 
-    /// A NetworkPolicy by which only members reach the port on which members talk to each other, and only those who
-    /// are named here the others. Left out, there is none.
+    /// Creates a NetworkPolicy that allows only members to reach the peer port, and only the listed sources to reach
+    /// the other ports. If unset, none is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<NetworkPolicyOptions>,
 
-    /// Backups of the cluster.
+    /// Backup configuration of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupOptions>,
 
-    /// With what the cluster begins. Left out, it begins empty.
+    /// Source of the cluster's initial data. If unset, the cluster starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
 
-    /// What was written and cannot be, in words for people.
+    /// The validation errors found while deserializing the spec.
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 
-    /// Whether encryption was asked for in a spec that cannot be followed. Nothing is stored then.
+    /// Whether the spec is invalid and appears to request encryption. No backups are stored while this is true.
     #[serde(skip_serializing_if = "super::is_not_written")]
     #[schemars(skip)]
     pub(crate) encryption_unclear: bool,
 }
 
 impl<'de> Deserialize<'de> for EtcdClusterSpec {
-    /// Never fails for what is in a field; see [`super::input`].
+    /// Records invalid fields in `refused` instead of failing; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| schema_of_spec(&EtcdCluster::crd()));
         let mut written = Value::deserialize(written)?;
@@ -165,7 +163,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         let version: Option<String> = input.take("version");
         let mut spec = Self {
             size: input.take("size").unwrap_or_else(default_size),
-            // As the tags of images have it.
+            // Accept the `v` prefix that image tags have.
             version: version
                 .map_or_else(default_version, |it| it.trim_start_matches(['v', 'V']).to_owned()),
             image: input.take("image").unwrap_or_else(default_image),
@@ -203,7 +201,7 @@ impl EtcdCluster {
         status.is_some_and(|status| status.cluster_id.is_some())
     }
 
-    /// Whether its members are to be left as they are. Whoever writes anything but a no means it.
+    /// Whether the `paused` annotation is set to anything other than `false`, `no`, `off` or `0`.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         let word = self.metadata.annotations.iter().flatten().find(|(key, _)| *key == PAUSED);
@@ -213,7 +211,7 @@ impl EtcdCluster {
 }
 
 impl EtcdCluster {
-    /// Members that are to be stopped, as their user calls them.
+    /// Returns the member names in the `fenced` annotation, as the user wrote them.
     #[must_use]
     pub fn fenced(&self) -> Vec<String> {
         let written = self.metadata.annotations.iter().flatten().find(|(key, _)| *key == FENCED);
@@ -222,21 +220,22 @@ impl EtcdCluster {
     }
 }
 
-/// What changes whenever somebody changes what is wanted.
+/// Identifies a version of a cluster's desired state. It changes when the cluster is edited, paused, resumed, deleted
+/// or recreated.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SpecVersion {
     /// UID of the cluster.
     pub uid: Option<String>,
-    /// Generation of its spec.
+    /// The cluster's `metadata.generation`.
     pub generation: Option<i64>,
-    /// Whether it is being deleted.
+    /// Whether the cluster has a deletion timestamp.
     pub deleting: bool,
-    /// Whether its members are to be left as they are.
+    /// Whether the `paused` annotation is in effect.
     pub paused: bool,
 }
 
 impl SpecVersion {
-    /// That of this cluster.
+    /// Returns the current spec version of `cluster`.
     #[must_use]
     pub fn of(cluster: &EtcdCluster) -> Self {
         let metadata = &cluster.metadata;
@@ -261,7 +260,7 @@ fn default_image() -> String {
     "gcr.io/etcd-development/etcd".to_owned()
 }
 
-/// What a small member needs: it idles at 35 MiB, and a twentieth of a core.
+/// Returns resource requests for a small member, which idles at 35 MiB and 50 millicores.
 fn default_resources() -> ResourceRequirements {
     let requests = [("cpu", "100m"), ("memory", "128Mi")];
     ResourceRequirements {

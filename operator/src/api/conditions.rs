@@ -1,33 +1,32 @@
-//! The names of conditions, and the reasons that code goes by.
-//!
-//! Owns: the words; people alert on them, so they stay.
+//! Condition types, and the condition reasons that code depends on. Users alert on these values, so they must not
+//! change.
 
-/// A majority answers, so clients are served.
+/// Condition type: a quorum of members responds, so the cluster serves clients.
 pub const AVAILABLE: &str = "Available";
-/// The operator is working on the cluster, or waiting.
+/// Condition type: the operator is changing the cluster, or is waiting to.
 pub const PROGRESSING: &str = "Progressing";
-/// The cluster is as its spec asks for: what `kubectl wait` and GitOps tools look at.
+/// Condition type: the cluster matches its spec. Intended for `kubectl wait` and GitOps tools.
 pub const READY: &str = "Ready";
-/// Something needs attention.
+/// Condition type: the cluster has a problem that needs attention.
 pub const DEGRADED: &str = "Degraded";
-/// The latest backup is young enough. Only of clusters that schedule backups.
+/// Condition type: the latest backup is recent enough. Set only on clusters that schedule backups.
 pub const BACKED_UP: &str = "BackedUp";
-/// What members show to clients is what was asked for, and has not ended. Only of clusters with TLS.
+/// Condition type: the members' server certificates match the spec and have not expired. Set only on clusters with TLS.
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
 
-/// Why it is not available: a majority answered once and does not now.
+/// Reason for `Available=False`: the cluster had quorum and has lost it.
 pub(crate) const QUORUM_LOST: &str = "QuorumLost";
-/// Why it is not available: it makes room for a backup, as the user wants.
+/// Reason for `Available=False`: an in-place restore is in progress.
 pub(crate) const RESTORING: &str = "Restoring";
-/// Why it is not available: its size is 0.
+/// Reason for `Available=False`: `spec.size` is 0.
 pub(crate) const STOPPED: &str = "Stopped";
-/// Why it is not available: its members have not started yet.
+/// Reason for `Available=False`: the members have not started yet.
 pub(crate) const BOOTSTRAPPING: &str = "Bootstrapping";
-/// Why it is not available: its size was 0 a moment ago.
+/// Reason for `Available=False`: the cluster is starting again after being scaled to 0.
 pub(crate) const RESUMING: &str = "Resuming";
-/// Why it is not available: its members join a cluster that runs, and none of them has a vote yet.
+/// Reason for `Available=False`: the members are joining an existing cluster, and none is a voter yet.
 pub(crate) const JOINING: &str = "Joining";
-/// The same: its size is 0, and others serve the cluster.
+/// Reason for `Available=False`: `spec.size` is 0, and external members serve the cluster.
 pub(crate) const MOVED_OUT: &str = "MovedOut";
-/// Why it is not ready: a restore request will never run, and its annotation is still there.
+/// Reason for `Ready=False`: a restore request was rejected, and its annotation is still set.
 pub(crate) const RESTORE_REJECTED: &str = "RestoreRejected";

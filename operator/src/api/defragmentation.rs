@@ -1,6 +1,4 @@
-//! Whether members' databases are written anew.
-//!
-//! Owns: the choice.
+//! The type of `spec.defragmentation`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,10 +6,10 @@ use serde::{Deserialize, Serialize};
 /// Whether the operator defragments members.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Defragmentation {
-    /// One member at a time, when much of its database is free, or when it is almost full.
+    /// Defragment one member at a time, when much of its database is free space or the database is almost full.
     #[default]
     Automatic,
     // Not `Off`: YAML reads that as a boolean.
-    /// Never.
+    /// Never defragment members.
     Disabled,
 }

@@ -1,7 +1,6 @@
-//! For whose keys backups are encrypted.
+//! The type and validation of `spec.backup.encryption`, and detection of misspelled attempts to set it.
 //!
-//! Owns: `spec.backup.encryption`, which texts are public keys, and telling that somebody has tried to write that field.
-//! Always holds: what was written as a key is never repeated, since it may be the secret half.
+//! Invariants: messages never quote a configured key, because the user may have pasted a secret key.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -9,53 +8,58 @@ use serde_json::Value;
 
 use super::input::is_nearly;
 
-/// How each secret key of `age` begins.
+/// The prefix of every `age` secret key.
 pub(crate) const SECRET_KEY: &str = "AGE-SECRET-KEY-";
-/// At the end of the name of a file that is encrypted.
+/// The file name suffix of an encrypted file.
 pub(crate) const ENCRYPTED: &str = ".age";
-/// They stand in the last words of an agent, which have little room.
+/// The maximum number of recipients. They are listed in the agent's termination message, whose size is limited.
 const MOST: usize = 16;
 
-/// Encryption of full backups and of the log, in the format of `age`.
+/// Encryption of full backups and the change log, in the `age` format.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Encryption {
-    /// Public keys as `age-keygen` prints them (`age1…`), at most 16. The secret half of any one of them reads what is stored.
+    /// Public keys as `age-keygen` prints them (`age1…`), at most 16. The secret key of any one of them decrypts the
+    /// backups.
     pub recipients: Vec<String>,
 }
 
-/// A public key.
+/// An `age` public key.
 pub(crate) type Recipient = Box<dyn age::Recipient + Send + Sync>;
 
-/// Why nothing can be encrypted for a list of keys.
+/// The reason why a list of `age` recipients is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecipientsRefused {
-    /// There is none, or there are too many.
-    #[error("recipients has {0} keys: write 1 to {MOST} public keys, as `age-keygen` prints them")]
-    Count(usize),
-    /// It is the wrong half.
+    /// The list is empty or has too many keys.
     #[error(
-        "recipients[{0}] is a secret key, which others may have seen by now: make another one with `age-keygen`, and write its public key (age1…)"
+        "recipients has {0} keys: provide 1 to {MOST} public keys, as `age-keygen` prints them"
+    )]
+    Count(usize),
+    /// The entry at this index is a secret key.
+    #[error(
+        "recipients[{0}] is a secret key and may have been exposed: generate a new key with \
+         `age-keygen` and use its public key (age1…)"
     )]
     Secret(usize),
-    /// It is misspelt, or of SSH or a plugin.
+    /// The entry at this index is malformed, or is an SSH or plugin key.
     #[error(
-        "recipients[{0}] is no public key of age: write what `age-keygen -y FILE` prints (age1…)"
+        "recipients[{0}] is not an age public key: use the output of `age-keygen -y FILE` (age1…)"
     )]
     Unknown(usize),
-    /// `age` refuses that: the weaker key would open the file too.
-    #[error("recipients has post-quantum keys (age1pq1…) beside others: write keys of one kind")]
+    /// The list mixes post-quantum and X25519 keys. `age` rejects this, because the weaker key could also decrypt the
+    /// file.
+    #[error("recipients mixes post-quantum keys (age1pq1…) with other keys: use keys of one kind")]
     Mixed,
 }
 
-/// Reads public keys: all of them, or none.
+/// Parses a list of `age` public keys. Fails if any of them is invalid.
 pub(crate) fn recipients(written: &[String]) -> Result<Vec<Recipient>, RecipientsRefused> {
     if !(1..=MOST).contains(&written.len()) {
         return Err(RecipientsRefused::Count(written.len()));
     }
     let (mut usual, mut post_quantum): (Vec<Recipient>, Vec<Recipient>) = Default::default();
     for (at, text) in written.iter().map(|it| it.trim()).enumerate() {
-        #[expect(deprecated, reason = "it is what `age-keygen` makes unless it is told otherwise")]
+        #[expect(deprecated, reason = "X25519 is the default key type of `age-keygen`")]
         let parsed = text.parse::<age::x25519::Recipient>();
         if let Ok(key) = parsed {
             usual.push(Box::new(key));
@@ -74,14 +78,16 @@ pub(crate) fn recipients(written: &[String]) -> Result<Vec<Recipient>, Recipient
     }
 }
 
-/// Whether a text has a secret key in it, or had one before it was hidden. A Secret may well be called `age-secret-key-1`.
+/// Whether `text` contains an `age` secret key or its redacted form. A Secret name such as `age-secret-key-1` does not
+/// match.
 pub(crate) fn has_secret_key(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
     let is_key = |rest: &str| rest.split('-').any(|word| word.len() > 40);
     text.contains(SECRET_KEY) || upper.split_once(SECRET_KEY).is_some_and(|(_, rest)| is_key(rest))
 }
 
-/// Takes secret keys out of a spec before a refusal can quote them. Containers of the user get what was written for them.
+/// Redacts secret keys in a spec, so that validation errors cannot quote them. Skips `podTemplate`, whose values must
+/// reach the user's containers unchanged.
 pub(super) fn hide_secret_keys(written: &mut Value) {
     match written {
         Value::String(text) if has_secret_key(text) => *text = format!("{SECRET_KEY}…"),
@@ -99,7 +105,7 @@ pub(super) fn hide_secret_keys(written: &mut Value) {
     }
 }
 
-/// Whether a spec looks as if its user wanted encryption, however that is spelt or indented.
+/// Whether a spec appears to request encryption, even if the field is misspelled or wrongly indented.
 pub(super) fn mentions_encryption(written: &Value) -> bool {
     let is_ours =
         |name: &str| ["encryption", "encrypt", "recipients"].iter().any(|it| is_nearly(name, it));
@@ -108,7 +114,7 @@ pub(super) fn mentions_encryption(written: &Value) -> bool {
         Value::Array(items) => items.iter().any(mentions_encryption),
         Value::Object(fields) => fields.iter().any(|(name, value)| {
             let is_off = matches!(value, Value::Null | Value::Bool(false));
-            // Labels such as `encrypted` speak of something else.
+            // Labels such as `encrypted` are unrelated to backups.
             let is_other = is_of_pods(name) || ["labels", "annotations"].contains(&name.as_str());
             !is_off && !is_other && (is_ours(name) || mentions_encryption(value))
         }),
@@ -141,7 +147,7 @@ mod tests {
         for (written, told) in [
             (
                 json!({"encryption": {"recipients": [PUBLIC, &PUBLIC[..61]]}}),
-                "recipients[1] is no public key",
+                "recipients[1] is not an age public key",
             ),
             (json!({"encryption": {"recipients": [PUBLIC, other_kind]}}), "keys of one kind"),
             (json!({"encryption": {"recipients": []}}), "has 0 keys"),

@@ -1,12 +1,11 @@
-//! Flags of etcd that have no field of their own.
+//! Validates the etcd flags that have no dedicated spec field, and renders them for etcd's configuration file.
 //!
-//! Owns: which there are, and how a configuration file writes each.
-//! Always holds: none of them tells members apart, opens them to strangers or loses an acknowledged write. A name is the
-//! same for every release: what etcd 3.5 calls experimental is written there by that name.
-//! Deliberately does not know: whether a value is wise.
+//! Invariants: no allowed flag is specific to one member, exposes members to unauthorized clients or can lose an
+//! acknowledged write. Users write the same name for every etcd version; the `experimental-` name is substituted for
+//! 3.5.
 //!
-//! The names are those of `server/embed/config.go` in etcd 3.5, 3.6 and 3.7. A file has durations in nanoseconds, since etcd
-//! reads them as numbers there.
+//! The names are those of `server/embed/config.go` in etcd 3.5, 3.6 and 3.7. Durations are rendered in nanoseconds,
+//! because etcd reads them as numbers from the file.
 
 mod cipher_suites;
 mod syntax;
@@ -16,7 +15,7 @@ use std::collections::BTreeMap;
 use jiff::{Span, SpanRelativeTo};
 use serde_json::{Value, json};
 
-/// How a value is written in the file.
+/// The type of a flag's value, which determines how it is validated and rendered.
 #[derive(Clone, Copy, Debug)]
 enum Form {
     Text,
@@ -26,14 +25,14 @@ enum Form {
     CipherSuites,
     TokenProvider,
     Number,
-    /// For a field of etcd whose type is smaller than `uint64`.
+    /// An integer with an upper bound, for etcd fields whose type is smaller than `uint64`.
     NumberUpTo(u64),
-    /// 0 would keep everything.
+    /// A positive integer, for retention limits where 0 would mean unlimited.
     NumberAbove0,
     Switch,
     Length,
     LengthAbove0,
-    /// A switch that is a feature gate from 3.6 on.
+    /// A boolean flag that is the named feature gate from etcd 3.6 on.
     Gate(&'static str),
 }
 use Form::{
@@ -51,7 +50,7 @@ const MAX_SAMPLING_RATE: u64 = 1_000_000;
 /// Why the corruption check that kubeadm enables is rejected, as a flag and as a feature gate.
 const INITIAL_CORRUPT_CHECK: &str = "is not supported, because the check at start-up also keeps a healthy member from starting next to a corrupt one: remove it; spec.options.compactHashCheck detects corruption by majority";
 
-/// The name in etcd 3.5, where it is another one.
+/// A flag's name in etcd 3.5, if it differs.
 type Early = Option<&'static str>;
 
 const FLAGS: [(&str, Form, Early); 41] = [
@@ -126,7 +125,7 @@ const FLAGS: [(&str, Form, Early); 41] = [
     ("watch-progress-notify-interval", Length, Some("experimental-watch-progress-notify-interval")),
 ];
 
-/// Flags that have a field.
+/// The flags that have a dedicated field in `spec.options`, with that field's name.
 const FIELDS: [(&str, &str); 10] = [
     ("auto-compaction-mode", "autoCompactionMode"),
     ("auto-compaction-retention", "autoCompactionRetention"),
@@ -140,11 +139,11 @@ const FIELDS: [(&str, &str); 10] = [
     ("snapshot-count", "snapshotCount"),
 ];
 
-/// What a configuration file says of further flags.
+/// The extra flags, rendered for etcd's configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FlagLines {
     pub(crate) lines: Vec<(&'static str, String)>,
-    /// Feature gates, from 3.6 on.
+    /// The feature gates as `Name=value`, for etcd 3.6 and later.
     pub(crate) gates: Vec<String>,
 }
 
@@ -159,14 +158,14 @@ fn find(name: &str) -> Option<&'static (&'static str, Form, Early)> {
     FLAGS.iter().find(|(known, _, early)| *known == meant || is_early(*early))
 }
 
-/// Why a flag cannot be set like that.
+/// Returns an error message if the flag is unsupported or its value is invalid.
 pub(super) fn refusal(name: &str, value: &str) -> Option<String> {
     if let Some((_, form, _)) = find(name) {
         if let (CipherSuites, Some(suite)) = (form, cipher_suites::unknown(value)) {
-            return Some(format!("has the unknown suite {suite:?}: write {}", wanted(*form)));
+            return Some(format!("has the unknown suite {suite:?}: expected {}", wanted(*form)));
         }
         let is_refused = written(*form, value).is_none();
-        return is_refused.then(|| format!("is {value:?}: write {}", wanted(*form)));
+        return is_refused.then(|| format!("is {value:?}: expected {}", wanted(*form)));
     }
     match meant(name) {
         "initial-corrupt-check" => return Some(INITIAL_CORRUPT_CHECK.to_owned()),
@@ -178,7 +177,7 @@ pub(super) fn refusal(name: &str, value: &str) -> Option<String> {
         _ => {}
     }
     if let Some((_, field)) = FIELDS.iter().find(|(flag, _)| *flag == meant(name)) {
-        return Some(format!("has a field of its own: spec.options.{field}"));
+        return Some(format!("has a dedicated field: use spec.options.{field}"));
     }
     let names: Vec<&str> = FLAGS.iter().map(|(name, ..)| *name).collect();
     let names = names.join(", ");
@@ -187,7 +186,7 @@ pub(super) fn refusal(name: &str, value: &str) -> Option<String> {
     ))
 }
 
-/// What to write in place of one item of `feature-gates`, such as `LeaseCheckpoint=true`.
+/// Returns advice on replacing one item of `feature-gates`, such as `LeaseCheckpoint=true`.
 fn gate_advice(item: &str) -> String {
     let gate = item.split_once('=').map_or(item, |(gate, _)| gate).trim();
     let flag = FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
@@ -204,14 +203,14 @@ fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
 
-/// What is said of a flag, by whichever of its names.
+/// Returns the value of the flag `name`, under whichever of its aliases the user set it.
 fn value_of<'a>(flags: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
     let mut all = flags.iter();
     let (_, value) = all.find(|(it, _)| find(it).is_some_and(|it| it.0 == name))?;
     Some(value.trim())
 }
 
-/// What flags ask of each other: etcd does not start otherwise.
+/// Returns an error message if the flags conflict in a way that would stop etcd from starting.
 pub(super) fn discord(flags: &BTreeMap<String, String>) -> Option<String> {
     let value = |name| value_of(flags, name);
     let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
@@ -229,7 +228,10 @@ pub(super) fn discord(flags: &BTreeMap<String, String>) -> Option<String> {
     }
     let suites = value("cipher-suites")?;
     if value("tls-min-version") == Some("TLS1.3") {
-        return Some("cipher-suites cannot be chosen for TLS1.3".to_owned());
+        return Some(
+            "cipher-suites cannot be set when tls-min-version is TLS1.3: remove one of them"
+                .to_owned(),
+        );
     }
     let is_usual = suites.contains("AES_128_GCM_SHA256");
     (!is_usual).then(|| {
@@ -238,7 +240,7 @@ pub(super) fn discord(flags: &BTreeMap<String, String>) -> Option<String> {
     })
 }
 
-/// Bytes that the log takes beyond what it takes by default, in files of 64 MB.
+/// Returns the extra disk space in bytes that `max-wals` needs beyond etcd's default of five WAL files of 64 MB.
 pub(crate) fn longer_log(flags: &BTreeMap<String, String>) -> i128 {
     const USUAL: i128 = 5;
     let files = value_of(flags, "max-wals").and_then(|value| value.parse::<i128>().ok());
@@ -249,7 +251,8 @@ fn wanted(form: Form) -> String {
     let text = match form {
         Text => "text",
         CipherSuites => {
-            "Go's names without quotes, separated by commas, such as TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
+            "Go cipher suite names without quotes, separated by commas, such as \
+             TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
         }
         TokenProvider => {
             "simple, or jwt with its options, such as jwt,sign-method=RS256,priv-key=/jwt/key.pem,ttl=10m"
@@ -287,7 +290,7 @@ fn written(form: Form, value: &str) -> Option<Value> {
     }
 }
 
-/// How a release with feature gates, or one without, has them in its file.
+/// Renders `flags` for etcd's configuration file. `has_gates` is true for etcd 3.6 and later, which use feature gates.
 pub(crate) fn lines(flags: &BTreeMap<String, String>, has_gates: bool) -> FlagLines {
     let mut all = FlagLines::default();
     for (name, value) in flags {

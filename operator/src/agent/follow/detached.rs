@@ -1,11 +1,11 @@
-//! A log that no full backup leads to yet.
+//! Handles a detached change log: one that cannot be restored yet, because no full backup falls inside it.
 //!
-//! A busy cluster outruns every full backup: when the upload ends, its revision is too old to watch from, or compacted. The
-//! agent then starts the log at the current revision and keeps writing it while the next backup is made, so that this backup
-//! falls inside the log however long it takes.
+//! A busy cluster outruns every full backup: when the upload ends, its revision is too old to watch from, or compacted.
+//! The agent then starts the log at the current revision and keeps writing it while the next backup is taken, so that
+//! this backup falls inside the log however long it takes.
 //!
-//! The agent requests a backup by its exit code, and keeps no state between runs. It stores a log file without writes before it
-//! exits, which tells the next run that the request has been made.
+//! The agent requests a backup by its exit code, and keeps no state between runs. Before it exits, it stores a log file
+//! without writes, which shows the next run that the request has been made.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,20 +19,21 @@ use super::{
     record::Record,
 };
 
-/// The request is repeated this often, because it is lost with the pod. The kubelet restarts a container without back-off if it
-/// has run for ten minutes.
+/// The interval at which the backup request is repeated, because it is lost with the pod. The kubelet restarts a
+/// container without back-off if it has run for ten minutes.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
-/// The wait for a full backup.
+/// The state of a change log that is waiting for a full backup.
 #[derive(Clone, Copy)]
 pub(super) struct Detached {
-    /// The lowest revision of a backup that the log continues.
+    /// The lowest revision that a full backup must have for the log to continue it.
     from: i64,
     since: Instant,
 }
 
 impl Detached {
-    /// `None` if the log needs no backup. Fails in order to request one, unless the previous run has done so.
+    /// Starts waiting for a full backup, or returns `None` if the log needs none. Fails in order to request the backup,
+    /// unless the previous run has done so.
     pub(super) async fn resume(
         origin: Origin,
         record: &mut Record,
@@ -42,11 +43,12 @@ impl Detached {
         if !is_requested {
             return Err(detached.request_backup(record).await);
         }
-        info!(from, "the log cannot be restored until the next full backup is complete");
+        info!(from, "the change log cannot be restored until the next full backup is complete");
         Ok(Some(detached))
     }
 
-    /// Whether the backup is in the store now. Fails in order to repeat the request. `record` has no unstored writes.
+    /// Whether the store has the awaited full backup. Fails periodically in order to repeat the request. `record` must
+    /// have no buffered writes.
     pub(super) async fn is_attached(
         self,
         store: &Arc<dyn ObjectStore>,
@@ -63,7 +65,7 @@ impl Detached {
     }
 
     async fn request_backup(self, record: &mut Record) -> FollowFailed {
-        let why = format!("the log has a gap before revision {}", self.from + 1);
+        let why = format!("the change log has a gap before revision {}", self.from + 1);
         record.store().await.err().unwrap_or(FollowFailed::NoBackup(why))
     }
 }

@@ -1,7 +1,4 @@
-//! Why nobody follows a cluster any more.
-//!
-//! Owns: what ends a connection, what ends the program, and which words it leaves.
-//! Always holds: whoever reads them knows until when everything is in the store, and what to do.
+//! Errors of the log archiver: those that end one connection, and those that end the process.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -15,98 +12,97 @@ use crate::{
     tls::TlsFailed,
 };
 
-/// A member that has something to tell does so within this time.
+/// The maximum wait for a watch to deliver a revision that the member has already committed.
 pub(super) const SILENCE: Duration = Duration::from_secs(20);
 
-/// Why nobody follows the cluster any more.
+/// An error that makes the log archiver exit.
 #[derive(Debug, thiserror::Error)]
 pub enum FollowFailed {
-    /// The store cannot be used.
+    /// The backup store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreFailed),
-    /// It does not tell what it has.
+    /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] Unknown),
-    /// It is not known for whom to encrypt.
+    /// The `age` recipients are invalid.
     #[error(transparent)]
     Recipients(#[from] RecipientsRefused),
-    /// The certificates cannot be used.
+    /// The TLS certificates for etcd are invalid.
     #[error(transparent)]
     Tls(#[from] TlsFailed),
-    /// The log has nothing to go on from.
+    /// The change log cannot continue without a new full backup.
     #[error("a full backup is needed: {0}")]
     NoBackup(String),
-    /// The newest file of the log cannot be read.
-    #[error("a full backup is needed: failed to read {0}, the end of the log")]
+    /// The newest change log file is unreadable.
+    #[error("a full backup is needed: failed to read the last change log file {0}")]
     Damaged(String, #[source] Unreadable),
-    /// There is another cluster, or an earlier state of it.
+    /// The cluster is not the one that wrote the log, or was reset to an earlier state.
     #[error(
-        "this is not the cluster whose log is in the store: {0}. If it went on from a single member, say so with a higher --recoveries"
+        "the cluster does not match the change log in the store: {0}. After a quorum recovery, \
+         increase --recoveries"
     )]
     OtherHistory(String),
-    /// The cluster does not answer.
-    #[error("nothing that was written since {until:.0} is in the store")]
+    /// The cluster stopped responding.
+    #[error("writes since {until:.0} are not backed up")]
     Lost {
-        /// Everything that was acknowledged before is there.
+        /// The store has every write that was acknowledged before this time.
         until: Timestamp,
-        /// What went wrong last.
+        /// The last connection error.
         #[source]
         why: Lost,
     },
-    /// No member has ever answered.
+    /// No member has responded since the archiver started.
     #[error("failed to reach the cluster")]
     Unreached(#[source] Lost),
-    /// The store does not take it.
-    #[error("nothing that was written since {until:.0} is in the store: failed to store {file}")]
+    /// The upload of a log file failed.
+    #[error("writes since {until:.0} are not backed up: failed to store {file}")]
     NotStored {
-        /// Everything that was acknowledged before is there.
+        /// The store has every write that was acknowledged before this time.
         until: Timestamp,
-        /// The file.
         file: String,
-        /// What the store says.
         #[source]
         why: object_store::Error,
     },
-    /// Nobody can ask how it is.
+    /// The HTTP server for `/readyz` and `/metrics` cannot bind its address.
     #[error("failed to listen on {0}")]
     Listen(SocketAddr, #[source] io::Error),
-    /// There is no memory for it.
-    #[error("failed to pack the log")]
+    /// Compressing or encrypting a log file failed.
+    #[error("failed to compress or encrypt the change log")]
     Packing(#[from] io::Error),
 }
 
 impl FollowFailed {
-    /// Whether it can go on as soon as there is another full backup.
+    /// Whether a new full backup would let the archiver continue.
     pub(in super::super) fn wants_backup(&self) -> bool {
         matches!(self, Self::NoBackup(_) | Self::Damaged(..))
     }
 
-    /// Whether its pod was created before its ServiceAccount was known to the cloud.
+    /// Whether the pod must be recreated, because it may predate its ServiceAccount's cloud identity.
     pub(in super::super) fn wants_pod(&self) -> bool {
         matches!(self, Self::Store(StoreFailed::NoIdentity(_) | StoreFailed::NotIdentified(_)))
     }
 }
 
-/// Why a connection came to its end. Another one may do better.
+/// An error that ends one connection to a member. Reconnecting may help.
 #[derive(Debug, thiserror::Error)]
 pub enum Lost {
-    /// There is none.
+    /// The connection could not be established or was interrupted.
     #[error("the connection to the member was lost")]
     Connection(#[from] etcd_client::Error),
-    /// It knows no leader, or refuses.
-    #[error("the member cannot confirm a read with the others")]
+    /// The member has no leader, or rejected the request.
+    #[error("the member cannot serve a linearizable read")]
     Behind(#[from] CallFailed),
-    /// It ended the watch.
-    #[error("the member has ended the watch")]
+    /// The member closed the watch stream.
+    #[error("the member closed the watch")]
     Ended,
-    /// It refuses to tell.
-    #[error("the member refuses the watch: {0}")]
+    /// The member canceled the watch, for the given reason.
+    #[error("the member canceled the watch: {0}")]
     Refused(String),
-    /// History was compacted up to there.
-    #[error("history is compacted up to revision {0}")]
+    /// The watch's start revision is compacted. Holds the compaction revision.
+    #[error("etcd has compacted its history up to revision {0}")]
     Compacted(i64),
-    /// It says nothing of what was written.
-    #[error("the member has not told of revision {0} for {SILENCE:?}")]
+    /// The watch did not deliver a committed revision in time.
+    #[error("the member's watch did not deliver revision {0} within {SILENCE:?}")]
     Silent(i64),
 }
 
@@ -118,7 +114,7 @@ impl Lost {
     }
 }
 
-/// What ends a connection, or all of them.
+/// An error that ends either the current connection (`Here`) or the whole archiver (`All`).
 pub(super) enum Broken {
     Here(Lost),
     All(FollowFailed),

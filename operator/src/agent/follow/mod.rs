@@ -1,9 +1,8 @@
-//! Following a cluster: every write goes into the store within seconds.
+//! The log archiver: watches a cluster and uploads every write to the backup store within seconds.
 //!
-//! Owns: the connection to a member, what is heard over it, and when to give up.
-//! Always holds: it keeps nothing. Where it goes on follows from the store and from etcd, so that it can be killed at any
-//! time, and two of them do no harm. What counts as stored was confirmed by a majority.
-//! Deliberately does not know: who makes full backups. Where it cannot go on without one, it says so and ends.
+//! Invariants: the archiver is stateless. It derives its position from the store and from etcd, so it can be killed at
+//! any time, and two instances can run safely. Writes count as stored only after a linearizable read confirms them. If
+//! it needs a full backup to continue, it exits with an error that requests one.
 
 mod detached;
 mod failure;
@@ -35,24 +34,24 @@ use super::{
 };
 use crate::{etcd::MemberClient, tls::TlsClient};
 
-/// Given up after this long without success: whoever reads the last words then knows why.
+/// The archiver exits after failing for this long, so that its termination message reports the cause.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two connections.
+/// The delay before reconnecting to etcd.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Where nothing is written, that is noted this often.
+/// The interval at which an idle cluster gets an empty log file, which records that nothing was written.
 const QUIET: Duration = Duration::from_secs(60);
-/// Time for that, before the first file is stored.
+/// The maximum wait for the first pruning to free space before the first log file is uploaded.
 const MAKES_ROOM: Duration = Duration::from_secs(5);
-/// What is not to be kept is deleted this often.
+/// The interval at which expired log files are deleted.
 const PRUNED: Duration = Duration::from_secs(3600);
-/// A watcher that is further behind makes a member read all that it lacks into memory, while writes wait: 45 000 revisions
-/// of 1 KB took 400 MB.
+/// The maximum number of revisions to catch up on with a watch. A member loads a watcher's whole backlog into memory
+/// while writes wait: 45,000 revisions of 1 KB took 400 MB.
 const FAR_BEHIND: i64 = 20_000;
 
 /// Failed connections in a row after which the store is listed. A member's restart causes fewer.
 const OUTAGE_AFTER: u32 = 2;
 
-/// Stores every write until it is told to end.
+/// Archives every write until `context.stop` completes.
 pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<(), FollowFailed> {
     let recipients = Recipients::read(&job.recipients)?;
     let folder = job.cluster.folder(job.store.prefix());
@@ -90,14 +89,14 @@ pub(super) async fn follow(job: &FollowJob, context: &AgentContext) -> Result<()
         follower.needs_fragments |= lost.is_too_large();
         follower.save().await?;
         follower.report_restorable();
-        // A majority is asked once in an interval.
+        // The linearizable read happens only once per interval.
         if follower.confirmed.elapsed() > PATIENCE + Duration::from_secs(job.interval) {
             return Err(match follower.record {
                 Some(record) => FollowFailed::Lost { until: record.stored(), why: lost },
                 None => FollowFailed::Unreached(lost),
             });
         }
-        warn!(error = %crate::causes::chain(&lost), "connecting anew");
+        warn!(error = %crate::causes::chain(&lost), "reconnecting to etcd");
         tokio::select! {
             () = context.stop.clone() => return Ok(()),
             () = sleep(PAUSE) => {}
@@ -109,15 +108,15 @@ struct Follower<'a> {
     job: &'a FollowJob,
     context: &'a AgentContext,
     store: Arc<dyn ObjectStore>,
-    /// Where the store has everything of the cluster.
+    /// The cluster's directory in the store.
     folder: Path,
     tls: Option<TlsClient>,
     recipients: Option<Recipients>,
-    /// What was heard; None before the first member has answered.
+    /// The log writer. `None` until the first member responds.
     record: Option<Record>,
-    /// Whether etcd cannot send what came after the log.
+    /// Whether etcd cannot send the revisions that follow the end of the log.
     is_log_stuck: bool,
-    /// The revision of the full backup that the record started from, if it did not continue the log.
+    /// The revision of the full backup that the log writer started from, if it did not continue the log.
     starting_backup: Option<i64>,
     /// Set while no full backup leads to the log that is being written.
     detached: Option<Detached>,
@@ -125,16 +124,16 @@ struct Follower<'a> {
     needs_fragments: bool,
     /// Connections that have failed since the last complete interval.
     failures: u32,
-    /// When a majority last said that nothing was missed.
+    /// The last time a linearizable read confirmed that no write was missed.
     confirmed: Instant,
-    /// When what is not to be kept was deleted last.
+    /// The last time expired log files were pruned.
     pruned: Option<Instant>,
-    /// What others hear of it.
+    /// The state behind `/readyz` and `/metrics`.
     told: Told,
 }
 
 impl Follower<'_> {
-    /// Listens to a member until it is lost, or until the program is to end.
+    /// Connects to a member and archives its writes until the connection fails or the agent is stopped.
     async fn listen(&mut self) -> Result<(), Broken> {
         let client = self.dial().await?;
         let member = MemberClient::new(client.clone());
@@ -148,7 +147,7 @@ impl Follower<'_> {
         let listened = async {
             record.is_of(history, revision)?;
             record.can_be_read_by(&report.version)?;
-            // Its last revision comes once more, by which it is known again.
+            // Start at the last archived revision, to verify that the cluster has the same writes for it.
             let from = record.last().max(1);
             let mut watch = Watch::open(&client, from, self.needs_fragments).await?;
             while !self.interval(&member, &mut watch, &mut record).await? {}
@@ -158,7 +157,7 @@ impl Follower<'_> {
         let last = record.last();
         let obstacle = match &listened {
             Err(Broken::Here(Lost::Compacted(to))) => {
-                Some(format!("history is compacted up to {to}"))
+                Some(format!("etcd has compacted its history up to revision {to}"))
             }
             Err(Broken::Here(Lost::Silent(_))) if self.needs_fragments => {
                 Some("the next revision is too large for etcd to send in time".to_owned())
@@ -166,7 +165,7 @@ impl Follower<'_> {
             _ => None,
         };
         if obstacle.is_some() && !std::mem::replace(&mut self.is_log_stuck, true) {
-            // A full backup may go on where the log cannot.
+            // Retry from the store: a later full backup may provide a new starting point.
             return listened;
         }
         self.record = Some(record);
@@ -175,11 +174,11 @@ impl Follower<'_> {
             // The next backup is likely to be outrun in the same way.
             self.start_detached_log(&member, history).await?;
         }
-        let why = format!("the log ends with revision {last}, and {obstacle}");
+        let why = format!("the change log ends at revision {last}, and {obstacle}");
         Err(FollowFailed::NoBackup(why).into())
     }
 
-    /// Stores what was heard, whatever comes next: with all members gone, it may be nowhere else.
+    /// Uploads the buffered writes after a connection failure. If all members are lost, they may be the only copy.
     async fn save(&mut self) -> Result<(), FollowFailed> {
         let Some(record) = self.record.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
         record.store().await?;
@@ -212,7 +211,7 @@ impl Follower<'_> {
         Ok(dialled?)
     }
 
-    /// Goes on where the store ends.
+    /// Creates a log writer that resumes from the last revision in the store.
     async fn begin(
         &mut self,
         member: &MemberClient,
@@ -222,13 +221,14 @@ impl Follower<'_> {
         let needed = |why| Err(FollowFailed::NoBackup(why).into());
         let is_near = |last| revision - last <= FAR_BEHIND && !self.is_log_stuck;
         let Some(position) = find(&self.store, self.job, history, is_near).await? else {
-            return needed(format!("the store has none of history {history}"));
+            return needed(format!("the store has no full backup for cluster history {history}"));
         };
         let (last, origin) = (position.last, position.origin);
         if revision - last > FAR_BEHIND {
             self.start_detached_log(member, history).await?;
             return needed(format!(
-                "the log ends with revision {last}, and the cluster is at {revision}"
+                "the change log ends at revision {last}, too far behind the cluster's revision \
+                 {revision}"
             ));
         }
         let mut record = self.record_from(history, position)?;
@@ -255,7 +255,7 @@ impl Follower<'_> {
         Record::new(store, folder, history, position, recipients, clock)
     }
 
-    /// Hears what is written in an interval, and stores it. Whether that was the last one.
+    /// Receives writes for one interval and uploads them. Returns whether the agent was asked to stop.
     async fn interval(
         &mut self,
         member: &MemberClient,
@@ -272,7 +272,7 @@ impl Follower<'_> {
                 },
             }
         }
-        // A member that was cut off from the others hears of nothing either, and cannot answer this.
+        // A partitioned member's watch looks idle, but the member fails this linearizable read.
         let now = self.context.clock.now();
         let revision = member.revision().await?;
         while record.last() < revision {
@@ -287,7 +287,8 @@ impl Follower<'_> {
             let history = record.history();
             let mut prune =
                 tokio::spawn(async move { retention::prune(&store, &job, history, now).await });
-            // Writes do not wait for it. Only who has just begun may find a full volume, and nothing to end it.
+            // Uploads do not wait for pruning, except at startup, when the volume may be full and only pruning can free
+            // it.
             if is_first {
                 let _ = timeout(MAKES_ROOM, &mut prune).await;
             }

@@ -1,7 +1,6 @@
-//! What a follower tells over HTTP: `/readyz` and `/metrics`.
+//! The log archiver's `/readyz` and `/metrics` endpoints.
 //!
-//! Owns: when it counts as following.
-//! Always holds: it does while what is not stored is younger than three intervals.
+//! The archiver is ready if the store was up to date within the last three upload intervals.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -13,19 +12,19 @@ use tokio::time::Instant;
 
 use crate::agent::SAVED_REVISION;
 
-/// Short intervals are missed for reasons that pass.
+/// The lower bound of the readiness timeout, so that transient delays do not fail the probe when the interval is short.
 const LEAST: Duration = Duration::from_secs(15);
 
-/// What is known of it.
+/// A shared handle to the log archiver's progress, from which `/readyz` and `/metrics` are served.
 #[derive(Clone)]
 pub(super) struct Told(Arc<Mutex<Saved>>);
 
 struct Saved {
-    /// Ready until this long after everything was stored.
+    /// The archiver is ready for this long after the store was last up to date.
     patience: Duration,
-    /// When everything was stored last, or when this began.
+    /// The last time the store was up to date, or the archiver's start time.
     at: Instant,
-    /// Whether anything ever was.
+    /// Whether the store has been up to date at least once.
     is_any: bool,
     revision: i64,
     bytes: u64,
@@ -43,7 +42,7 @@ impl Told {
         })))
     }
 
-    /// Everything up to a revision is stored.
+    /// Records that every write up to `revision` is stored. `bytes` is the total uploaded so far.
     pub(super) fn saved(&self, revision: i64, bytes: u64) {
         let mut saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         *saved = Saved { at: Instant::now(), is_any: true, revision, bytes, ..*saved };
@@ -61,9 +60,10 @@ impl Told {
             "/readyz" if saved.is_any && unsaved <= saved.patience => {
                 (StatusCode::OK, "following\n".to_owned())
             }
-            "/readyz" => {
-                (StatusCode::SERVICE_UNAVAILABLE, format!("nothing was stored for {unsaved:.0?}\n"))
-            }
+            "/readyz" => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                format!("no writes have been backed up for {unsaved:.0?}\n"),
+            ),
             "/metrics" => {
                 let seconds = unsaved.as_secs();
                 let Saved { revision, bytes, .. } = *saved;
@@ -76,7 +76,10 @@ impl Told {
                     .map(|(name, kind, value)| format!("# TYPE {name} {kind}\n{name} {value}\n"));
                 (StatusCode::OK, lines.concat())
             }
-            _ => (StatusCode::NOT_FOUND, "there are /readyz and /metrics\n".to_owned()),
+            _ => (
+                StatusCode::NOT_FOUND,
+                "not found; available paths: /readyz, /metrics\n".to_owned(),
+            ),
         }
     }
 }

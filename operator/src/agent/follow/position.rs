@@ -1,7 +1,5 @@
-//! Where the log goes on.
-//!
-//! Owns: finding the last revision that the store has of a history.
-//! Always holds: what is in the store decides, so that whoever follows next goes on where the last one ended.
+//! Finds the revision from which the log archiver resumes. It depends only on the store, so each run continues where
+//! the previous one ended.
 
 use std::sync::Arc;
 
@@ -18,23 +16,23 @@ use crate::agent::{
     stored::{Stored, Unknown, listed, read_sound},
 };
 
-/// The last revision that is in the store.
+/// The last revision in the store, from which the log archiver resumes.
 #[derive(Clone, Debug)]
 pub(super) struct Position {
-    /// Its number.
+    /// The revision number.
     pub(super) last: i64,
-    /// Everything that was acknowledged before is in the store.
+    /// The store has every write that was acknowledged before this time.
     pub(super) until: Timestamp,
-    /// What was written with it, where that is known.
+    /// The writes of revision `last`. Empty if they are unknown.
     pub(super) writes: Revision,
-    /// What is known of that where its file is encrypted.
+    /// The fingerprint of revision `last`, if its log file is encrypted.
     pub(super) outline: Option<Outline>,
-    /// The etcd that has made the newest full backup. Moments are built on that.
+    /// The etcd version that took the newest full backup, on which point-in-time recovery builds.
     pub(super) made_by: Option<String>,
     pub(super) origin: Origin,
 }
 
-/// What a [`Position`] is the end of.
+/// The kind of stored object that a [`ResumePosition`] comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     /// A full backup.
@@ -56,8 +54,10 @@ impl Position {
     }
 }
 
-/// Finds it; None where neither a full backup nor a log of this history is there. Where etcd still has what came after the
-/// log, that is better than to go on from a later backup: without a hole, no moment depends on whether that one is kept.
+/// Returns the position to resume from, or `None` if the store has neither a full backup nor a log of `history`.
+///
+/// Prefers the end of the log to a later full backup if `may_follow` accepts its revision: without a gap, no restore
+/// target depends on keeping that backup.
 pub(super) async fn find(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -87,7 +87,7 @@ pub(super) async fn find(
     if later_backup.is_some() && !may_follow(last) {
         return Ok(later_backup);
     }
-    // The newest one may say no more than that nothing was written since.
+    // The newest file may be empty, so find the one that contains revision `last`.
     let written = spans.iter().rev().find(|(span, _)| span.last == last && span.first <= last);
     let outline = written.and_then(|(_, file)| Outline::read(file));
     let writes = match written.filter(|_| outline.is_none()) {
@@ -100,7 +100,7 @@ pub(super) async fn find(
     }
 }
 
-/// The revision after which the log has no gap.
+/// Returns the revision after which the log has no gap.
 fn last_run_start(mut spans: Vec<Span>) -> i64 {
     spans.sort_unstable();
     let (mut start, mut end) = (0, 0);
@@ -133,7 +133,7 @@ async fn newest_backup(
 ) -> Result<Option<Position>, FollowFailed> {
     let mut manifests: Vec<&Path> =
         files.iter().filter(|it| it.as_ref().ends_with(MANIFEST)).collect();
-    // Names begin with the time.
+    // File names start with the timestamp, so this sorts the newest first.
     manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
     for file in manifests {
         let Some(Stored { manifest: backup, .. }) = read_sound(store, file).await? else {

@@ -1,7 +1,6 @@
-//! What was heard of a cluster, on its way into the store.
+//! Buffers watch events in a change log file and uploads it to the store.
 //!
-//! Owns: the file that is being written, and what has to be known to go on after it.
-//! Always holds: revisions come without a gap, each once, also over several connections.
+//! Invariants: each revision is written once and without gaps, even across reconnects.
 
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
@@ -26,10 +25,11 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// Leases that are asked for at once, and so many are known at most.
+/// The maximum number of concurrent lease TTL lookups, and of cached TTLs.
 const ASKED: usize = 16;
 const LEASES: usize = 100_000;
-/// Seconds of a lease that had ended before anybody could ask. Its keys end soon, as they did.
+/// The TTL in seconds to record for a lease that expired before the lookup, so that its keys expire soon after a
+/// restore.
 const ENDED: i64 = 60;
 
 pub(super) struct Record {
@@ -38,22 +38,22 @@ pub(super) struct Record {
     history: History,
     clock: Arc<dyn Clock>,
     file: LogFile,
-    /// When the file was begun.
+    /// The time at which the current file was started.
     begun: Instant,
-    /// Everything that was acknowledged before was heard.
+    /// Every write that was acknowledged before this time has been received.
     until: Timestamp,
-    /// Everything that was acknowledged before is in the store.
+    /// Every write that was acknowledged before this time is in the store.
     stored: Timestamp,
-    /// What was written with the last revision, where that is known.
+    /// The writes of the last revision. Empty if they are unknown.
     writes: Revision,
-    /// What is known of that instead, where it is in a file that cannot be read here.
+    /// The fingerprint of the last revision, used instead of `writes` if that revision is in an encrypted file.
     outline: Option<Outline>,
     recipients: Option<Recipients>,
-    /// Bytes that were stored.
+    /// The total number of bytes uploaded.
     bytes: u64,
-    /// Leases whose length is in the store.
+    /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
-    /// The etcd that has made the full backup which moments are built on.
+    /// The etcd version that took the full backup on which point-in-time recovery builds.
     base: Option<String>,
 }
 
@@ -88,12 +88,12 @@ impl Record {
         })
     }
 
-    /// The last revision that was heard.
+    /// Returns the last revision that was received.
     pub(super) fn last(&self) -> i64 {
         self.file.last()
     }
 
-    /// Everything that was acknowledged before is in the store.
+    /// Returns the time before which every acknowledged write is in the store.
     pub(super) fn stored(&self) -> Timestamp {
         self.stored
     }
@@ -106,7 +106,7 @@ impl Record {
         self.file.is_empty()
     }
 
-    /// For how long nothing was stored.
+    /// Returns the time since the last upload.
     pub(super) fn age(&self) -> Duration {
         self.begun.elapsed()
     }
@@ -115,7 +115,7 @@ impl Record {
         self.history
     }
 
-    /// Notes that everything was heard that was acknowledged before.
+    /// Records that every write acknowledged before `until` has been received.
     pub(super) fn confirm(&mut self, until: Timestamp) {
         self.until = until;
         if self.is_empty() {
@@ -123,30 +123,33 @@ impl Record {
         }
     }
 
-    /// Whether a cluster that is at this revision can be the same one.
+    /// Checks that a cluster with this `history` and current `revision` can be the one that wrote the log.
     pub(super) fn is_of(&self, history: History, revision: i64) -> Result<(), FollowFailed> {
         let (last, known) = (self.last(), self.history);
         if history != known {
-            return Err(FollowFailed::OtherHistory(format!("{history} has taken its place")));
+            return Err(FollowFailed::OtherHistory(format!(
+                "its history ID has changed to {history}"
+            )));
         }
         if revision < last {
             return Err(FollowFailed::OtherHistory(format!(
-                "the log ends with revision {last}, and the cluster is at {revision}"
+                "the log ends at revision {last}, but the cluster is only at revision {revision}"
             )));
         }
         Ok(())
     }
 
-    /// Whether the cluster can still read what moments are built on: it may have gone back to an earlier release.
+    /// Checks that etcd `version` can read the full backup that the log builds on. After a downgrade it may not.
     pub(super) fn can_be_read_by(&self, version: &str) -> Result<(), FollowFailed> {
         let (Some(made), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
             return Ok(());
         };
         let readable = reader.reads_backup_of(made);
-        readable.map_err(|why| FollowFailed::NoBackup(format!("the latest one {why}")))
+        readable.map_err(|why| FollowFailed::NoBackup(format!("the latest backup {why}")))
     }
 
-    /// Adds what was heard. Where that fails, it is heard again.
+    /// Appends revisions from the watch, and uploads the file when it is full. After an error, the next watch delivers
+    /// them again.
     pub(super) async fn add(
         &mut self,
         member: &MemberClient,
@@ -159,14 +162,14 @@ impl Record {
             };
             let last = self.last();
             if revision == last && !self.knows(&writes) {
-                let what = format!("revision {last} has other writes than those in the log");
+                let what = format!("the writes of revision {last} differ from those in the log");
                 return Err(FollowFailed::OtherHistory(what).into());
             }
             if revision <= last {
                 continue;
             }
             if revision > last + 1 {
-                let what = format!("the member has told of revision {revision} after {last}");
+                let what = format!("the watch skipped from revision {last} to {revision}");
                 return Err(FollowFailed::NoBackup(what).into());
             }
             self.writes.clone_from(&writes);
@@ -179,7 +182,7 @@ impl Record {
         Ok(())
     }
 
-    /// Whether these are writes of the last revision. Compaction may have left only some of them.
+    /// Whether `writes` match the last archived revision. Compaction may have left only some of them.
     fn knows(&self, writes: &Revision) -> bool {
         if let Some(outline) = self.outline {
             return outline == Outline::of(writes);
@@ -188,7 +191,7 @@ impl Record {
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
     }
 
-    /// Has the length of each lease before the first write that names it.
+    /// Looks up the TTL of each new lease in `heard`, and records it before the first write that uses the lease.
     async fn note_leases(
         &mut self,
         member: &MemberClient,
@@ -210,7 +213,7 @@ impl Record {
         Ok(())
     }
 
-    /// Stores the file, and begins the next one.
+    /// Uploads the current file and starts the next one.
     pub(super) async fn store(&mut self) -> Result<(), FollowFailed> {
         let now = self.clock.now();
         let next = LogFile::after(self.last(), now)?;
@@ -230,7 +233,7 @@ impl Record {
         debug!(%file, size, "stored");
         (self.stored, self.begun) = (self.until, Instant::now());
         self.bytes += size as u64;
-        // Each file tells its own: an ID may be another lease by then.
+        // Each file records its own lease TTLs, because a lease ID may be reused.
         self.leases.clear();
         Ok(())
     }

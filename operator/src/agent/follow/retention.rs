@@ -1,8 +1,7 @@
-//! Which files of the log are kept.
+//! Deletes change log files that the point-in-time recovery window does not need.
 //!
-//! Owns: deleting those that lead to no moment that was promised.
-//! Always holds: a store that lets nobody delete is no failure. Only the log of the cluster itself is touched; full backups
-//! go by another rule, which keeps the one below the oldest moment.
+//! Invariants: a store that denies deletion is not an error. Only this cluster's log is touched. Full backups are
+//! pruned separately, which keeps the last one before the window.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,10 +19,11 @@ use crate::agent::{
     stored::{Stored, Unknown, listed, read_sound},
 };
 
-/// So many that are refused say that nobody may delete here.
+/// Pruning stops after this many failed deletions, because the store probably denies them all.
 const REFUSED: usize = 3;
 
-/// Deletes what is older than promised, and what comes after no full backup any more.
+/// Deletes the log files that precede the recovery window's base backup, and the logs of histories that ended before
+/// the window. `followed` is the history being archived.
 pub(super) async fn prune(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -33,7 +33,7 @@ pub(super) async fn prune(
     let gone = match outdated(store, job, followed, now).await {
         Ok(gone) => gone,
         Err(error) => {
-            warn!(%error, "failed to look for files of the log that are not to be kept");
+            warn!(%error, "failed to list expired change log files");
             return;
         }
     };
@@ -42,7 +42,7 @@ pub(super) async fn prune(
         match store.delete(&file).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => deleted += 1,
             Err(error) => {
-                warn!(%error, %file, "failed to delete a file of the log; it is tried again");
+                warn!(%error, %file, "failed to delete an expired change log file; will retry later");
                 refused += 1;
             }
         }
@@ -51,7 +51,7 @@ pub(super) async fn prune(
         }
     }
     if deleted > 0 {
-        info!(deleted, "deleted files of the log that are not to be kept");
+        info!(deleted, "deleted expired change log files");
     }
 }
 
@@ -70,7 +70,7 @@ async fn outdated(
     let present: BTreeSet<&Path> = files.iter().collect();
     let mut lives: BTreeMap<History, Life> = BTreeMap::new();
     for file in files.iter().filter(|it| it.as_ref().ends_with(MANIFEST)) {
-        // The log has to lead on from a backup that can be restored.
+        // Only a backup whose snapshot exists can be the base of the log.
         let stored = read_sound(store, file).await?.filter(|it| present.contains(&it.database()));
         let Some(Stored { manifest: backup, .. }) = stored else {
             continue;
@@ -88,7 +88,7 @@ async fn outdated(
         let log = Span::read(file);
         log.is_some_and(|(history, span)| {
             let life = lives.get(&history);
-            // What is followed goes on, however long nobody was there.
+            // The current history has not ended, however long the archiver was down.
             let is_over = |it: &Life| history != followed && it.until < oldest;
             life.is_some_and(|it| is_over(it) || span.last <= it.begins(oldest))
         })
@@ -96,17 +96,17 @@ async fn outdated(
     Ok(files.into_iter().filter(is_gone).collect())
 }
 
-/// What there is of one life of a cluster.
+/// The full backups and the end of the log of one cluster history.
 #[derive(Default)]
 struct Life {
     /// Time and revision of each full backup.
     backups: Vec<(Timestamp, i64)>,
-    /// Until when there is a log.
+    /// The time up to which the log has every write.
     until: Timestamp,
 }
 
 impl Life {
-    /// The revision of the full backup from which the log leads to the oldest moment that was promised.
+    /// Returns the revision of the full backup that is needed to restore to `oldest`, the start of the recovery window.
     fn begins(&self, oldest: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= oldest).max();
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)
@@ -148,9 +148,9 @@ mod tests {
             }
         }
         let files = [
-            // Of a life that ended before the oldest moment.
+            // From a history that ended before the recovery window.
             (earlier, 1, 10, 7, true),
-            // Before the full backup below that moment, and from there on.
+            // One file before the window's base backup, and two that continue it.
             (history, 16, 20, 12, true),
             (history, 20, 25, 12, false),
             (history, 26, 30, 19, false),

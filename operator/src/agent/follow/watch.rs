@@ -1,8 +1,7 @@
-//! Hearing of every write.
+//! Watches all keys and groups the events by revision.
 //!
-//! Owns: the watch on all keys, and which of its answers belong together.
-//! Always holds: a revision is handed on when all of its writes have come. In memory are one answer and one revision:
-//! nothing more is read before somebody asks for it, and etcd keeps what was not read.
+//! Invariants: a revision is returned only when all of its writes have arrived. At most one response and one partial
+//! revision are in memory; etcd holds the rest until the caller asks for more.
 
 use std::mem;
 
@@ -14,15 +13,16 @@ use crate::database::{KeyValue, Write};
 /// The largest unfragmented response that the agent holds in memory: a delete of about a million keys.
 const LARGEST_WHOLE: usize = 32 << 20;
 
-/// The largest fragment. etcd makes each little larger than its largest request, which is 1.5 MiB by default.
+/// The maximum size of a response fragment. etcd's fragments are slightly larger than its request limit, which is 1.5
+/// MiB by default.
 const LARGEST_FRAGMENT: usize = 256 << 20;
 
-/// All writes of one revision, in their order.
+/// All writes of one revision, in order.
 pub(super) type Revision = Vec<Write>;
 
 pub(super) struct Watch {
     answers: WatchStream,
-    /// Writes of a revision that may have more.
+    /// The writes received so far of a revision that may continue in the next fragment.
     begun: Revision,
 }
 
@@ -40,7 +40,7 @@ impl Watch {
         Ok(Self { answers, begun: Vec::new() })
     }
 
-    /// The revisions that are whole with the next answer. Nothing is lost when this is given up.
+    /// Waits for the next watch response and returns the revisions that it completes. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Vec<Revision>, Lost> {
         let answer = self.answers.message().await?.ok_or(Lost::Ended)?.0;
         if answer.compact_revision > 0 {

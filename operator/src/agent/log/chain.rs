@@ -1,32 +1,30 @@
-//! Which files of a log have what came after a revision.
-//!
-//! Owns: finding a way through files of which some have the same revisions, as two agents at once leave them.
-//! Always holds: a revision that no file has ends the way.
+//! Selects a gap-free sequence of change log files. Files may overlap if two archivers ran concurrently.
 
 use object_store::path::Path;
 
 use super::Span;
 
-/// A file of a log.
+/// The span and path of a change log file.
 pub(in super::super) type File = (Span, Path);
 
-/// A way through the files of a log.
+/// A sequence of log files without missing revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) struct Chain {
-    /// The files, in their order.
+    /// The files in replay order.
     pub(in super::super) files: Vec<File>,
-    /// The last revision that can be had.
+    /// The last revision that the files reach.
     pub(in super::super) last: i64,
 }
 
-/// Goes from a revision on as far as there is no gap, or up to another one. Files come by their first revision.
+/// Selects the files that cover the revisions after `after`, up to `to` or the first gap. `files` must be sorted by
+/// first revision.
 pub(in super::super) fn chain(files: &[File], after: i64, to: i64) -> Chain {
     let (mut found, mut last): (Vec<File>, i64) = (Vec::new(), after);
     let mut best: Option<&File> = None;
     for file in files {
         let (span, _) = file;
         if span.first > last + 1 {
-            // Of all that go on from here, the one that goes furthest.
+            // Of the files that continue from `last`, take the one that reaches furthest.
             last = take(&mut found, best.take(), last);
         }
         if last >= to {

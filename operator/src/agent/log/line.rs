@@ -1,7 +1,6 @@
-//! A line of the log.
+//! The JSON format of a change log line: a write as `etcdctl watch -w json` prints it, a lease, or a timestamp.
 //!
-//! Owns: its text, which is JSON: a write as `etcdctl watch -w json` prints it, a lease, or a time.
-//! Always holds: any bytes survive as keys and values. What a later release may add is passed by.
+//! Invariants: keys and values may contain any bytes. Unknown line types from later releases are skipped.
 
 use std::fmt;
 
@@ -15,18 +14,18 @@ use serde::{
 
 use crate::database::{KeyValue, Write};
 
-/// What a line says.
+/// One entry of the change log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) enum Line {
     /// A key was written or deleted.
     Write(Write),
-    /// A lease that following lines name has this length, in seconds.
+    /// The granted TTL, in seconds, of a lease that later lines use.
     Lease { id: i64, granted: i64 },
-    /// Everything before this line had happened by then.
+    /// All writes before this line had happened by this time.
     Time(Timestamp),
 }
 
-/// All kinds of lines in one: its fields tell which it is.
+/// The JSON form of any log line. The fields that are present determine its type.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Text {
@@ -40,7 +39,7 @@ struct Text {
     time: Option<Timestamp>,
 }
 
-/// As etcd's own JSON has it: what is zero or empty is left out.
+/// A key-value pair in etcd's JSON format, which omits zero and empty fields.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Kv {
@@ -63,16 +62,16 @@ struct Granted {
     granted: i64,
 }
 
-/// etcd's number for a deletion.
+/// etcd's event type number for a deletion.
 const DELETE: i64 = 1;
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands fields over like this")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
 fn is_zero(number: &i64) -> bool {
     *number == 0
 }
 
 impl Line {
-    /// Adds the line to a text.
+    /// Appends the line to `text` as JSON, followed by a newline.
     pub(super) fn write(&self, text: &mut Vec<u8>) {
         let line = match self {
             Self::Write(Write { is_deletion, kv }) => Text {
@@ -93,11 +92,11 @@ impl Line {
             }
             Self::Time(time) => Text { time: Some(*time), ..Text::default() },
         };
-        serde_json::to_writer(&mut *text, &line).expect("numbers and text go into memory");
+        serde_json::to_writer(&mut *text, &line).expect("serializing to a Vec cannot fail");
         text.push(b'\n');
     }
 
-    /// Reads a line; None where it says something that this release does not know.
+    /// Parses a line. Returns `None` for a line type that this release does not know.
     pub(super) fn read(text: &[u8]) -> serde_json::Result<Option<Self>> {
         let Text { kind, kv, lease, time } = serde_json::from_slice(text)?;
         let write = kv.map(|kv| {
@@ -111,7 +110,7 @@ impl Line {
     }
 }
 
-/// Bytes as etcd writes them in JSON.
+/// Bytes that serialize as a base64 string, as in etcd's JSON.
 #[derive(Default)]
 struct Base64(Bytes);
 
@@ -181,6 +180,9 @@ mod tests {
         let time = Line::Time("2026-12-20T10:03:00Z".parse().expect("a time"));
         assert_eq!(text(&time), "{\"time\":\"2026-12-20T10:03:00Z\"}\n");
         assert_eq!(Line::read(br#"{"users": 3}"#).expect("JSON"), None);
-        assert!(Line::read(b"{\"kv\": {\"key\": \"Zm9").is_err(), "it is cut");
+        assert!(
+            Line::read(b"{\"kv\": {\"key\": \"Zm9").is_err(),
+            "a truncated line must not parse"
+        );
     }
 }

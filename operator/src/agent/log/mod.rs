@@ -1,9 +1,10 @@
-//! The log of a cluster: every write since a full backup, in small files of the store.
+//! The change log: every write since a full backup, stored in small files for point-in-time recovery.
 //!
-//! Owns: the layout `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`; see [`Outline`] for encrypted files.
-//! Always holds: a file is written once, whole, and can be read without any other. Between FIRST and LAST it lacks
-//! nothing, and nothing later was acknowledged before UNTIL. So a list of names tells which revisions there are.
-//! Deliberately does not know: who listens to etcd, and what is made of the log.
+//! Files are named `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`; see [`RevisionFingerprint`] for
+//! encrypted files.
+//!
+//! Invariants: each file is written once, atomically, and is self-contained. It has every revision from FIRST to LAST,
+//! and no later revision was acknowledged before UNTIL. A listing therefore shows which revisions are stored.
 
 mod chain;
 mod line;
@@ -28,26 +29,26 @@ pub(super) use read::{Unreadable, lines};
 pub(super) use replay::replay;
 pub(super) use write::LogFile;
 
-/// The folder of all logs of a cluster, beside its full backups.
+/// The directory for a cluster's change logs, next to its full backups.
 pub(super) const LOG: &str = "log";
-/// Of a file of the log.
+/// The file name suffix of an unencrypted log file.
 const ENDING: &str = ".jsonl.zst";
-/// As in the names of full backups.
+/// The timestamp format in log file names, the same as for full backups.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 
-/// In which life of a cluster something was written. A restored cluster has another ID. One that went on from a single
-/// member keeps its ID, and may give numbers to writes that others had before: so those recoveries are counted.
+/// Identifies one linear sequence of a cluster's revisions, like a PostgreSQL timeline. A restore changes the cluster
+/// ID. A quorum recovery keeps the ID but may reuse revision numbers, so recoveries are counted too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct History {
-    /// etcd's ID of the cluster.
+    /// The etcd cluster ID.
     pub cluster: u64,
-    /// How often it went on from a single member.
+    /// The number of quorum recoveries so far.
     pub recoveries: u32,
 }
 
-/// A text that names no history.
+/// The error for a string that is not a valid [`HistoryId`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no history of a cluster")]
+#[error("{0:?} is not a valid cluster history ID")]
 pub struct NoHistory(String);
 
 impl fmt::Display for History {
@@ -69,19 +70,19 @@ impl FromStr for History {
     }
 }
 
-/// What the name of a file says.
+/// The revision range and end time of a log file, as encoded in its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Span {
-    /// The first revision in it.
+    /// The first revision in the file.
     pub(super) first: i64,
-    /// The last one; that before `first` where nothing was written.
+    /// The last revision in the file, or `first - 1` if it has no writes.
     pub(super) last: i64,
-    /// Everything that was acknowledged before is in this file or an earlier one.
+    /// Every write that was acknowledged before this time is in this file or an earlier one.
     pub(super) until: Timestamp,
 }
 
 impl Span {
-    /// Its file in the folder of a cluster.
+    /// Returns the log file's path below the `cluster` directory.
     pub(super) fn file(&self, cluster: &Path, history: History) -> Path {
         let Self { first, last, until } = self;
         let until = until.to_zoned(TimeZone::UTC).strftime(TIME);
@@ -89,7 +90,7 @@ impl Span {
         cluster.clone().join(LOG).join(history.to_string()).join(name)
     }
 
-    /// What the name of a file says, and whose log it belongs to; None for every other file.
+    /// Parses the history and span from a log file's path. Returns `None` for any other file.
     pub(super) fn read(file: &Path) -> Option<(History, Self)> {
         let mut parts: Vec<_> = file.parts().collect();
         let name = parts.pop()?;

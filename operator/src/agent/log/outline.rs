@@ -1,7 +1,8 @@
-//! By what the last revision of an encrypted file is known again without a key.
+//! A fingerprint of the last revision in an encrypted log file, so that the archiver can recognize that revision
+//! without a decryption key. It is part of the file name: `FIRST-LAST-UNTIL-FINGERPRINT.jsonl.zst.age`.
 //!
-//! Owns: the name `FIRST-LAST-UNTIL-OUTLINE.jsonl.zst.age`.
-//! Always holds: no byte of a key or a value goes into it. Whoever lists the store could else try guesses against it.
+//! Invariants: key and value contents are never hashed. Otherwise, anyone who can list the store could test guesses
+//! against it.
 
 use object_store::path::Path;
 use sha2::{Digest, Sha256};
@@ -9,12 +10,13 @@ use sha2::{Digest, Sha256};
 use super::ENDING;
 use crate::{agent::manifest::beside, api::ENCRYPTED, database::Write};
 
-/// A hash of the numbers and lengths that the puts of one revision have.
+/// A hash of the metadata and the key and value lengths of the puts in one revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Outline(u32);
 
 impl Outline {
-    /// Deletions do not count: once history is compacted up to their revision, etcd may not tell them again.
+    /// Computes the fingerprint of `writes`. Ignores deletions, which etcd may not resend after compacting up to their
+    /// revision.
     pub(in super::super) fn of(writes: &[Write]) -> Self {
         let mut hash = Sha256::new();
         for Write { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {
@@ -29,17 +31,17 @@ impl Outline {
         Self(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
     }
 
-    /// What a file of the log is called once it is encrypted.
+    /// Returns the path of the encrypted form of the log file `plain`.
     pub(in super::super) fn name(self, plain: &Path) -> Path {
         beside(plain, ENDING, &format!("-{:08x}{ENDING}{ENCRYPTED}", self.0))
     }
 
-    /// That of an encrypted file; None for every other.
+    /// Parses the fingerprint from an encrypted log file's path. Returns `None` for any other file.
     pub(in super::super) fn read(file: &Path) -> Option<Self> {
         Some(Self::split(file.filename()?)?.1)
     }
 
-    /// The same, with what its name has before.
+    /// Splits an encrypted log file's name into `FIRST-LAST-UNTIL` and the fingerprint.
     pub(super) fn split(name: &str) -> Option<(&str, Self)> {
         let (span, own) = name.strip_suffix(ENCRYPTED)?.strip_suffix(ENDING)?.rsplit_once('-')?;
         Some((span, Self(u32::from_str_radix(own, 16).ok()?)))

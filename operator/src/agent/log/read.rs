@@ -1,7 +1,6 @@
-//! Reading a file of the log.
+//! Streams the entries of a change log file.
 //!
-//! Owns: where lines end.
-//! Always holds: a file that is damaged or cut ends in an error. In memory are one line and a piece of the file.
+//! Invariants: a corrupt or truncated file ends in an error. Only one line and one chunk are held in memory.
 
 use futures::{
     StreamExt, TryStreamExt,
@@ -11,24 +10,24 @@ use futures::{
 use super::Line;
 use crate::agent::packing::{Pieces, UnpackFailed, decompressed};
 
-/// The longest line that is believed: etcd recommends to have no request above 10 MiB, which is 14 MiB here.
+/// The maximum accepted line length. etcd recommends requests of at most 10 MiB, which is 14 MiB in base64.
 const LONGEST: usize = 256 << 20;
 
-/// Why a file cannot be read.
+/// An error while reading a change log file.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
-    /// Its text cannot be had.
+    /// Downloading, decrypting or decompressing the file failed.
     #[error(transparent)]
     Packed(#[from] UnpackFailed),
-    /// It has something else in it.
-    #[error("it has a line that is none of a log")]
+    /// A line is not a valid log entry.
+    #[error("the file contains an invalid log entry")]
     Line(#[source] serde_json::Error),
-    /// It has no end of a line.
-    #[error("it has a line of more than {LONGEST} bytes")]
+    /// A line exceeds `MAX_LINE_BYTES`.
+    #[error("the file contains a line longer than {LONGEST} bytes")]
     Long,
 }
 
-/// The lines of a file that is not encrypted, or not any more.
+/// Decompresses an unencrypted or already decrypted log file and streams its entries.
 pub(in super::super) fn lines(file: Pieces) -> BoxStream<'static, Result<Line, Unreadable>> {
     let reading = decompressed(file).map_err(Unreadable::Packed).map(|pieces| {
         stream::try_unfold(Unpacking { pieces, text: Vec::new(), at: 0, seen: 0 }, Unpacking::next)
@@ -38,7 +37,7 @@ pub(in super::super) fn lines(file: Pieces) -> BoxStream<'static, Result<Line, U
 
 struct Unpacking {
     pieces: Pieces,
-    /// What was unpacked; the next line begins `at` here, and does not end before `seen`.
+    /// Decompressed bytes. The next line starts at index `at` and has no newline before index `seen`.
     text: Vec<u8>,
     at: usize,
     seen: usize,
@@ -62,7 +61,7 @@ impl Unpacking {
         }
     }
 
-    /// Unpacks some more, if there is more.
+    /// Appends the next decompressed chunk to the buffer. Returns `false` at the end of the file.
     async fn unpack(&mut self) -> Result<bool, Unreadable> {
         self.text.drain(..self.at);
         self.at = 0;
@@ -99,7 +98,7 @@ mod tests {
         let later = now + SECOND;
         let mut file = LogFile::after(6, now).expect("memory");
         assert!(file.is_empty());
-        // One that is larger than what is unpacked at once, and one that can hardly be packed.
+        // One value is larger than a decompression chunk, and one is incompressible.
         let mut random = fastrand::Rng::with_seed(1);
         let noise: Vec<u8> = (0..3 * PIECE).map(|_| random.u8(..)).collect();
         let writes = [write(7, vec![b'x'; 5 * PIECE]), write(8, noise)];

@@ -1,7 +1,6 @@
-//! What a log adds to a full backup.
+//! Converts the watch events in change log files back into etcd database rows, to append to a full backup.
 //!
-//! Owns: making etcd's rows again out of what clients were told.
-//! Always holds: revisions come without a gap, each once, however often they are in the log.
+//! Invariants: each revision is emitted once and without gaps, even if files overlap.
 
 use std::{error::Error, sync::Arc};
 
@@ -17,16 +16,16 @@ use crate::{
     database::{Later, Lease},
 };
 
-/// A file of the log that cannot be used.
+/// An error while replaying a change log file.
 #[derive(Debug, thiserror::Error)]
 pub(in super::super) enum Unusable {
-    #[error("failed to read {0} of the log")]
+    #[error("failed to read change log file {0}")]
     Unreadable(String, #[source] super::Unreadable),
-    #[error("{file} of the log has revision {found} after {last}")]
+    #[error("change log file {file} skips from revision {last} to {found}")]
     Gap { file: String, found: i64, last: i64 },
 }
 
-/// Everything after a revision that these files have, which come in their order.
+/// Streams the rows and leases that `files` contain after revision `after`. The files must be in replay order.
 pub(in super::super) fn replay(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],
@@ -42,17 +41,17 @@ pub(in super::super) fn replay(
     rows.try_filter_map(|row| std::future::ready(Ok(row))).map_err(Into::into).boxed()
 }
 
-/// What comes next in a log.
+/// An input to the replay: the start of a new file, or a line of the current one.
 enum Step {
     File(Path),
     Line(Result<Line, super::Unreadable>),
 }
 
-/// Where the log was read up to.
+/// The current file and the last revision that was replayed.
 struct Place {
     file: Path,
     last: i64,
-    /// How many writes of that revision this file had.
+    /// The number of writes of revision `last` that were read from the current file.
     writes: i64,
 }
 
@@ -61,7 +60,7 @@ impl Place {
         let name = |file: &Path| file.filename().unwrap_or_default().to_owned();
         let line = match step {
             Step::File(file) => {
-                // Whole revisions are in a file: what comes again is in both.
+                // A revision never spans files, so a repeat of `last` in the new file is a duplicate.
                 (self.file, self.writes) = (file, 0);
                 return Ok(None);
             }
@@ -95,7 +94,7 @@ mod tests {
     use super::{super::LogFile, *};
     use crate::database::{KeyValue, Revision, Write};
 
-    /// A file with two writes of each revision.
+    /// Stores a log file with two writes for each revision from `first` to `last`.
     async fn store(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> Path {
         let now = Timestamp::UNIX_EPOCH;
         let mut file = LogFile::after(first - 1, now).expect("memory");
@@ -122,7 +121,7 @@ mod tests {
         let rows: Vec<Later> = replay(&folder, &files, 3).try_collect().await.expect("a log");
         let found = rows.into_iter().map(|it| match it {
             Later::Row(row) => Revision::read(&row.key).expect("a revision"),
-            Later::Lease(_) => unreachable!("no key has one"),
+            Later::Lease(_) => unreachable!("the fixture has no leases"),
         });
         let found: Vec<(i64, i64)> = found.map(|it| (it.main, it.sub)).collect();
         let expected: Vec<_> = (4..=8).flat_map(|main| [(main, 0), (main, 1)]).collect();
@@ -130,6 +129,6 @@ mod tests {
         files.remove(1);
         let refused = replay(&folder, &files, 0).try_collect::<Vec<_>>().await;
         let told = refused.expect_err("6 is missing").to_string();
-        assert_eq!(told, "7-8 of the log has revision 7 after 5");
+        assert_eq!(told, "change log file 7-8 skips from revision 5 to 7");
     }
 }

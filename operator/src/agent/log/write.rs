@@ -1,7 +1,6 @@
-//! A file of the log on its way into the store.
+//! Builds a compressed change log file in memory, with timestamps between the writes.
 //!
-//! Owns: packing lines, and when the time is noted among them.
-//! Always holds: a revision is added whole or not at all. In memory is what is packed already.
+//! Invariants: a revision is never split across files. Only compressed data is buffered.
 
 use std::io::{self, Write as _};
 
@@ -11,24 +10,24 @@ use zstd::stream::write::Encoder;
 use super::{Line, Span};
 use crate::{agent::packing::compressor, database::Write};
 
-/// Packed bytes with which a file ends before its time, so that it fits into memory. It may have one more revision.
+/// The compressed size at which a file is uploaded early, to bound memory use. One revision may overshoot it.
 const FULL: usize = 16 << 20;
-/// How long revisions may arrive before the time is noted again.
+/// The interval between timestamps while revisions keep arriving.
 const NOTED: SignedDuration = SignedDuration::from_secs(1);
 
-/// A file that is being written.
+/// A change log file that is being built in memory.
 pub(in super::super) struct LogFile {
     packed: Encoder<'static, Vec<u8>>,
     line: Vec<u8>,
     first: i64,
     last: i64,
     noted: Timestamp,
-    /// When the last revision arrived, unless a time has been noted after it.
+    /// The arrival time of the last revision, unless a timestamp has been written after it.
     received: Option<Timestamp>,
 }
 
 impl LogFile {
-    /// Begins a file for what comes after a revision, of which everything had been heard by now.
+    /// Starts a file for the revisions after `last`. All revisions up to `last` must have arrived by `now`.
     pub(in super::super) fn after(last: i64, now: Timestamp) -> io::Result<Self> {
         let packed = compressor()?;
         let mut file =
@@ -37,27 +36,27 @@ impl LogFile {
         Ok(file)
     }
 
-    /// The last revision in it, or that before it.
+    /// Returns the last revision in the file, or the one before the file if it is empty.
     pub(in super::super) fn last(&self) -> i64 {
         self.last
     }
 
-    /// Whether there is any.
+    /// Whether the file has no revisions.
     pub(in super::super) fn is_empty(&self) -> bool {
         self.last < self.first
     }
 
-    /// Whether it has to end.
+    /// Whether the file has reached `MAX_FILE_BYTES` and must be uploaded.
     pub(in super::super) fn is_full(&self) -> bool {
         self.packed.get_ref().len() >= FULL
     }
 
-    /// Notes the length of a lease that is about to be named.
+    /// Records the granted TTL of a lease that a following write uses.
     pub(in super::super) fn lease(&mut self, id: i64, granted: i64) -> io::Result<()> {
         self.put(&Line::Lease { id, granted })
     }
 
-    /// Adds all writes of the next revision, which was heard now.
+    /// Appends all writes of the next revision, which arrived at `now`.
     pub(in super::super) fn revision(
         &mut self,
         writes: Vec<Write>,
@@ -74,7 +73,8 @@ impl LogFile {
         Ok(())
     }
 
-    /// Ends the file: what it has was heard by now, and what was acknowledged before `until` is in it.
+    /// Finishes the file at time `now`, and returns its span and compressed bytes. The caller guarantees that no write
+    /// acknowledged before `until` is missing.
     pub(in super::super) fn end(
         mut self,
         until: Timestamp,
@@ -85,7 +85,7 @@ impl LogFile {
         Ok((span, self.packed.finish()?))
     }
 
-    /// A clock that was set back says nothing for a while.
+    /// Writes a timestamp, unless the clock has not advanced past the previous one.
     fn note(&mut self, now: Timestamp) -> io::Result<()> {
         if now <= self.noted {
             return Ok(());
@@ -114,7 +114,7 @@ mod tests {
         Timestamp::from_millisecond(millisecond).expect("a time")
     }
 
-    /// The time that a restore gives to each write: the first one after it in the file.
+    /// Returns the time that a restore assigns to each write: the first timestamp after it in the file.
     fn dates(arrivals: &[i64], end: i64) -> Vec<i64> {
         let mut file = LogFile::after(1, at(0)).expect("a file");
         for (revision, arrival) in (2..).zip(arrivals) {

@@ -1,7 +1,7 @@
-//! The secret keys that a program was given.
+//! Loads `age` secret keys (identities) from files, and explains why none of them decrypts a backup.
 //!
-//! Owns: finding them in files as people save them, and what is told where none fits.
-//! Always holds: nothing of such a file is ever told. What is no key is passed by, and is no error before one is missed.
+//! Invariants: file contents never appear in messages. Text that is not a key is ignored, and is reported only if
+//! decryption fails.
 
 use object_store::{ObjectStoreExt, path::Path};
 
@@ -10,51 +10,58 @@ use crate::{
     api::{SECRET_KEY, has_secret_key},
 };
 
-/// No file with keys is larger.
+/// Larger files in a key directory are skipped.
 const LARGEST: u64 = 1 << 20;
 
-/// Why the keys cannot be looked at.
+/// An error while reading the `age` key files.
 #[derive(Debug, thiserror::Error)]
 pub enum KeysUnreadable {
-    /// There is no such file, or nobody may read it.
+    /// The file does not exist or is not readable.
     #[error("failed to read the secret keys in {0}")]
     File(String, #[source] object_store::Error),
-    /// It is no name of a file.
-    #[error("--identity has a secret key itself: name the file that has it")]
+    /// The argument is a secret key instead of a path.
+    #[error("--identity was given a secret key: pass the path of the key file instead")]
     Pasted,
 }
 
-/// Why a file stays encrypted.
+/// The reason why an encrypted file cannot be decrypted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Locked {
-    /// Nobody has said where keys are.
+    /// No key file was configured.
     #[error(
-        "it is encrypted, and no key is named: put the file of `age-keygen` into a Secret, and name that in spec.backup.identitySecretRef, or in spec.bootstrap.restore.identitySecretRef of a new cluster (by hand: --identity FILE)"
+        "it is encrypted, but no decryption key is configured: put the `age-keygen` key file in \
+         a Secret and reference it in spec.backup.identitySecretRef, or in \
+         spec.bootstrap.restore.identitySecretRef of a new cluster (command line: --identity \
+         FILE)"
     )]
     NotNamed,
-    /// There is none.
+    /// The configured Secret or files contain no key.
     #[error(
-        "it is encrypted, and the Secret of identitySecretRef (by hand: --identity) is not there or has no line with {SECRET_KEY}: create it from the file of `age-keygen`, without a passphrase"
+        "it is encrypted, but the identitySecretRef Secret (command line: --identity) is \
+         missing or has no {SECRET_KEY} line: create it from the `age-keygen` key file, without \
+         a passphrase"
     )]
     NoKey,
-    /// The one that may have fitted is misspelt.
+    /// No valid key matches, and at least one key is malformed.
     #[error(
-        "it is encrypted, and the secret key in line {line} of {file} is cut or misspelt: copy it anew"
+        "it is encrypted, and the secret key on line {line} of {file} is truncated or \
+         malformed: copy the key again"
     )]
     Misspelt {
-        /// Name of the file.
+        /// The name of the key file.
         file: String,
-        /// From 1.
+        /// The line number, starting at 1.
         line: usize,
     },
-    /// They are others.
+    /// All keys are valid, but none matches.
     #[error(
-        "it is encrypted for another key: add the secret key that was in use at that time to the Secret of identitySecretRef (by hand: --identity)"
+        "it is encrypted with a different key: add the secret key that was in use at backup \
+         time to the identitySecretRef Secret (command line: --identity)"
     )]
     OtherKey,
 }
 
-/// Secret keys, of which any may be the right one.
+/// The `age` secret keys to try when decrypting a file.
 #[derive(Default)]
 pub(in super::super) struct Identities {
     keys: Vec<Box<dyn age::Identity + Send + Sync>>,
@@ -63,7 +70,7 @@ pub(in super::super) struct Identities {
 }
 
 impl Identities {
-    /// Those in these files, and in all files of these folders.
+    /// Loads the keys from `places`, each of which is a key file or a directory of key files.
     pub(in super::super) async fn read(
         places: &[String],
         folders: &Folders,
@@ -90,7 +97,7 @@ impl Identities {
             }
             Err(error) => error,
         };
-        // Only a folder is found under this name.
+        // The path is not a readable file, so try it as a directory.
         let folder = folders(&format!("{place}/")).map_err(|_| no_file)?;
         for file in folder.list_with_delimiter(None).await?.objects {
             if file.size <= LARGEST {
@@ -101,7 +108,8 @@ impl Identities {
         Ok(())
     }
 
-    /// Takes the keys of a file. They are ASCII, so without its zeros the UTF-16 of PowerShell is read too.
+    /// Adds the keys found in a file's `content`. Keys are ASCII, so dropping NUL bytes also handles PowerShell's
+    /// UTF-16.
     pub(super) fn add(&mut self, file: &str, content: &[u8]) {
         self.are_named = true;
         let text = String::from_utf8_lossy(content).replace('\0', "").to_ascii_uppercase();
@@ -124,7 +132,7 @@ impl Identities {
         self.keys.iter().map(|it| it.as_ref() as &dyn age::Identity)
     }
 
-    /// Why none of them has fitted.
+    /// Returns the most likely reason why none of the keys matched.
     pub(super) fn locked(&self) -> Locked {
         match &self.misspelt {
             Some(misspelt) => misspelt.clone(),

@@ -1,8 +1,7 @@
-//! What is done to files on their way into a store, and undone on their way back.
+//! Packs files for the store (zstd compression, then `age` encryption) and unpacks them.
 //!
-//! Owns: compressing with zstd, and then encrypting with age.
-//! Always holds: `age -d | zstd -d` reads each file. In memory is a piece of it, however large it is. Packing takes no secret.
-//! Deliberately does not know: what is in a file, and what it is called.
+//! Invariants: `age -d | zstd -d` can read every file. Files are streamed, so memory use is bounded. Packing needs only
+//! public keys.
 
 mod identities;
 mod pack;

@@ -1,7 +1,6 @@
-//! Compressing and encrypting a file, piece by piece.
+//! Streaming compression and encryption of a file.
 //!
-//! Owns: the order of both, and the public keys that a program was given.
-//! Always holds: one key that cannot be read is an error, never a file for the others or for everybody.
+//! Invariants: one invalid recipient is an error. The file is never stored unencrypted or for only some recipients.
 
 use std::{
     io::{self, Write},
@@ -14,22 +13,22 @@ use zstd::stream::write::Encoder;
 
 use crate::api::{Recipient, RecipientsRefused, recipients};
 
-/// zstd's own choice between size and time.
+/// zstd's default compression level.
 const LEVEL: i32 = 3;
 
-/// Compresses into memory, with a checksum at the end.
+/// Creates an in-memory zstd encoder that appends a checksum.
 pub(in super::super) fn compressor() -> io::Result<Encoder<'static, Vec<u8>>> {
     let mut encoder = Encoder::new(Vec::new(), LEVEL)?;
     encoder.include_checksum(true)?;
     Ok(encoder)
 }
 
-/// For whom files are encrypted: at least one.
+/// A non-empty list of `age` public keys to encrypt to.
 #[derive(Clone)]
 pub(in super::super) struct Recipients(Arc<[Recipient]>);
 
 impl Recipients {
-    /// Those of a command line; None where it names nobody.
+    /// Parses the `--recipient` arguments. Returns `None` if there are none.
     pub(in super::super) fn read(written: &[String]) -> Result<Option<Self>, RecipientsRefused> {
         (!written.is_empty()).then(|| Ok(Self(recipients(written)?.into()))).transpose()
     }
@@ -47,7 +46,7 @@ impl Recipients {
     }
 }
 
-/// A file that is being packed.
+/// Compresses and encrypts a file chunk by chunk. Both steps are optional.
 pub(in super::super) struct Packer {
     compressor: Option<Encoder<'static, Vec<u8>>>,
     encryptor: Option<StreamWriter<Outlet>>,
@@ -67,7 +66,7 @@ impl Packer {
         })
     }
 
-    /// Takes the next piece, and gives what is packed by now.
+    /// Packs the next chunk, and returns the output that is ready so far.
     pub(in super::super) fn put(&mut self, piece: &[u8]) -> io::Result<Vec<u8>> {
         match &mut self.compressor {
             Some(compressor) => {
@@ -80,7 +79,7 @@ impl Packer {
         Ok(self.packed.take())
     }
 
-    /// Gives the rest.
+    /// Finishes the file and returns the remaining output.
     pub(in super::super) fn end(mut self) -> io::Result<Vec<u8>> {
         if let Some(compressor) = self.compressor.take() {
             self.pass_on(&compressor.finish()?)?;
@@ -97,7 +96,7 @@ impl Packer {
     }
 }
 
-/// A buffer with two owners: age gives back what it writes to only at the end of the file.
+/// A shared output buffer, needed because `age` returns its inner writer only at the end of the file.
 #[derive(Clone, Default)]
 struct Outlet(Arc<Mutex<Vec<u8>>>);
 

@@ -1,4 +1,4 @@
-//! Files that are packed and unpacked, and keys as people save them.
+//! Tests of packing round trips and of key file parsing.
 
 use age::secrecy::ExposeSecret;
 use bytes::Bytes;
@@ -7,8 +7,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::{unpack::PIECE, *};
 use crate::agent::open_folder;
 
-/// The public and the secret half of a new key.
-#[expect(deprecated, reason = "it is the usual kind")]
+/// Generates an `age` key pair and returns the public and the secret key.
+#[expect(deprecated, reason = "X25519 is the default key type of `age-keygen`")]
 fn key() -> (String, String) {
     let key = age::x25519::Identity::generate();
     (key.to_public().to_string(), key.to_string().expose_secret().to_owned())
@@ -30,11 +30,11 @@ fn pack(content: &[u8], compresses: bool, public: &[String]) -> Vec<u8> {
     let mut packer = Packer::new(compresses, recipients.as_ref()).unwrap();
     let begun: Vec<u8> = content.chunks(5000).flat_map(|it| packer.put(it).unwrap()).collect();
     let rest = packer.end().unwrap();
-    assert!(rest.len() < 4 * PIECE, "it is not held back until the end");
+    assert!(rest.len() < 4 * PIECE, "output must be streamed, not buffered until the end");
     [begun, rest].concat()
 }
 
-/// In pieces that are shorter than what a file is known by.
+/// Streams `file`, starting with chunks that are shorter than the magic bytes.
 fn coming(file: &[u8]) -> Pieces {
     let (head, rest) = file.split_at(file.len().min(30));
     let pieces: Vec<_> = head.chunks(3).chain([rest]).map(Bytes::copy_from_slice).collect();

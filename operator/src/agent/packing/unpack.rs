@@ -1,7 +1,8 @@
-//! Decrypting and decompressing a file while it comes.
+//! Streaming decryption and decompression. The format is detected from magic bytes, so files from other tools can have
+//! any name.
 //!
-//! Owns: telling by its first bytes how a file is packed, so that those of other tools need no certain name.
-//! Always holds: a file that was cut or changed ends in an error. A key that does not fit is known before the first piece.
+//! Invariants: a truncated or modified file ends in an error. A wrong key is detected before the first chunk is
+//! returned.
 
 use std::{io, sync::Arc};
 
@@ -17,31 +18,31 @@ use zstd::stream::raw::{Decoder, Operation};
 use super::{Identities, Locked};
 use crate::agent::patience;
 
-/// Bytes that are unpacked at once: a chunk of age.
+/// The number of bytes unpacked at a time, equal to the chunk size of `age`.
 pub(super) const PIECE: usize = 64 << 10;
-/// How files begin.
+/// The magic bytes at the start of `age` and zstd files.
 const AGE: &[u8] = b"age-encryption.org/";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
 
-/// Why what is in a file cannot be had.
+/// An error while downloading, decrypting or decompressing a file.
 #[derive(Debug, thiserror::Error)]
 pub enum UnpackFailed {
-    /// The store does not give it.
+    /// Reading from the store failed.
     #[error(transparent)]
     Store(#[from] object_store::Error),
-    /// There is no key for it.
+    /// No secret key decrypts the file.
     #[error(transparent)]
     Locked(#[from] Locked),
-    /// It was changed since it was written.
-    #[error("it is damaged")]
+    /// The file is corrupt.
+    #[error("the file is corrupt")]
     Damaged(#[source] io::Error),
-    /// Its end is missing.
-    #[error("it is cut")]
+    /// The file is truncated.
+    #[error("the file is truncated")]
     Cut,
 }
 
 impl From<io::Error> for UnpackFailed {
-    /// What the store has said comes out of age as it went in.
+    /// Recovers an `UnpackError` that `age` passed through as an I/O error, and classifies other errors by their kind.
     fn from(error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => Self::Cut,
@@ -50,15 +51,15 @@ impl From<io::Error> for UnpackFailed {
     }
 }
 
-/// A file on its way.
+/// A file's content as a stream of chunks.
 pub(in super::super) type Pieces = BoxStream<'static, Result<Bytes, UnpackFailed>>;
 
-/// A file as it is stored.
+/// Streams a file from the store without decrypting or decompressing it.
 pub(in super::super) fn pieces(store: &Arc<dyn ObjectStore>, file: &Path) -> Pieces {
     patience::read(store, file).err_into().boxed()
 }
 
-/// What was packed into a file, if anything was; else the file itself.
+/// Decrypts `file` if it is encrypted, then decompresses it if it is compressed.
 pub(in super::super) async fn unpacked(
     file: Pieces,
     keys: &Identities,
@@ -67,7 +68,7 @@ pub(in super::super) async fn unpacked(
     if is_compressed { decompressed(file) } else { Ok(file) }
 }
 
-/// A file without its encryption, if it has any.
+/// Decrypts `file` if it is encrypted, and otherwise returns it unchanged.
 pub(in super::super) async fn decrypted(
     file: Pieces,
     keys: &Identities,
@@ -92,9 +93,9 @@ pub(in super::super) async fn decrypted(
     Ok(pieces.boxed())
 }
 
-/// Looks at the beginning of a file, and gives all of it back.
+/// Returns whether `file` starts with `magic`, and a stream of the complete file.
 async fn begins_with(file: Pieces, magic: &[u8]) -> Result<(bool, Pieces), UnpackFailed> {
-    // age asks once more after the end.
+    // `age` polls the stream again after it has ended.
     let mut file: Pieces = file.fuse().boxed();
     let mut seen: Vec<Bytes> = Vec::new();
     while seen.iter().map(Bytes::len).sum::<usize>() < magic.len() {
@@ -105,7 +106,7 @@ async fn begins_with(file: Pieces, magic: &[u8]) -> Result<(bool, Pieces), Unpac
     Ok((does, stream::iter(seen).map(Ok).chain(file).boxed()))
 }
 
-/// What a file of zstd has in it.
+/// Decompresses a zstd stream.
 pub(in super::super) fn decompressed(file: Pieces) -> Result<Pieces, UnpackFailed> {
     let (decoder, packed) = (Decoder::new()?, Bytes::new());
     let state = Decompressing { file, decoder, packed, has_more: false, is_whole: false };
@@ -116,9 +117,9 @@ struct Decompressing {
     file: Pieces,
     decoder: Decoder<'static>,
     packed: Bytes,
-    /// Whether there was no room for all that can be unpacked of what was read.
+    /// Whether the last output chunk was full, so the decoder may have more output.
     has_more: bool,
-    /// Whether the checksum at the end was right.
+    /// Whether the zstd frame has ended with a valid checksum.
     is_whole: bool,
 }
 
@@ -138,7 +139,7 @@ impl Decompressing {
             self.is_whole = done.remaining == 0;
             self.has_more = !self.is_whole && done.bytes_written == PIECE;
             if done.bytes_written > 0 {
-                // Writers hold many pieces, and count only what is in them.
+                // Writers buffer many chunks and count their length, not their capacity.
                 piece.truncate(done.bytes_written);
                 piece.shrink_to_fit();
                 return Ok(Some((piece.into(), self)));

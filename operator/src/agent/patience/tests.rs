@@ -1,4 +1,4 @@
-//! A store whose connections break again and again.
+//! Tests of downloads from a store whose connections keep breaking.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -24,7 +24,8 @@ const CONTENT: &[u8] = b"what was written a long time ago, and takes long to com
 #[error("connection reset")]
 struct Reset;
 
-/// Sends so many bytes on each connection. Without an ETag, so that the crate itself gives up at once.
+/// A fake S3 server that resets each connection after `after` bytes. It sends no ETag, so `object_store` does not
+/// resume by itself.
 #[derive(Debug)]
 struct Breaking {
     after: usize,
@@ -88,5 +89,5 @@ async fn a_store_that_sends_nothing_is_given_up() {
 fn time_decides_how_often_a_request_is_tried() {
     let rule = retries(PATIENCE);
     let least = rule.backoff.init_backoff * u32::try_from(rule.max_retries).expect("a number");
-    assert!(least > rule.retry_timeout, "tries are used up before");
+    assert!(least > rule.retry_timeout, "the retry count must not run out before the timeout");
 }

@@ -1,4 +1,4 @@
-//! Proxies as their other side hears them: each is a listener on this machine that reads one request.
+//! Tests of proxy support. Each fake proxy is a loopback listener that records one request.
 
 use bytes::Bytes;
 use http::Request;
@@ -16,7 +16,8 @@ fn variables<const N: usize>(set: [(&str, &str); N]) -> BTreeMap<String, String>
     set.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// Somebody who reads what one client says first, and answers it.
+/// Starts a fake proxy that replies to one request with `answer`. Returns its address and a task that yields the
+/// request.
 async fn proxy(answer: &'static str) -> (String, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -59,7 +60,7 @@ async fn a_proxy_is_asked_for_a_tunnel_to_a_store_with_tls() {
     let refused = get("https://store.test/backups", &told).await.unwrap_err();
     let heard = heard.await.unwrap();
     assert!(heard.starts_with("CONNECT store.test:443 HTTP/1.1"), "{heard}");
-    let named = format!("failed to get through the proxy http://{address}/");
+    let named = format!("failed to connect through the proxy http://{address}/");
     assert!(refused.contains(&named), "{refused}");
     assert!(refused.contains("proxy authorization required"), "{refused}");
 }
@@ -91,7 +92,9 @@ fn what_is_no_proxy_is_refused_by_name() {
         refused.unwrap_err().to_string()
     };
     assert!(refused("http://a b").starts_with("HTTPS_PROXY is not the address of a proxy"));
-    assert!(refused("ftp://proxy:21").starts_with("HTTPS_PROXY names a proxy for ftp"));
+    assert!(
+        refused("ftp://proxy:21").starts_with("HTTPS_PROXY has the unsupported proxy scheme ftp")
+    );
     for fine in ["", " http://proxy:3128 ", "proxy:3128", "socks5h://proxy:1080"] {
         Proxies::new(&variables([("HTTPS_PROXY", fine)])).unwrap();
     }
@@ -103,7 +106,7 @@ fn pods_get_what_is_said_of_proxies_without_passwords() {
         ("HTTPS_PROXY", "http://me:secret@proxy:3128"),
         ("http_proxy", "proxy:3128"),
         ("NO_PROXY", ".cluster.local,10.0.0.0/8"),
-        ("AWS_SECRET_ACCESS_KEY", "of somebody else"),
+        ("AWS_SECRET_ACCESS_KEY", "unrelated secret"),
     ]);
     let passed = variables([
         ("HTTPS_PROXY", "http://proxy:3128"),

@@ -1,8 +1,8 @@
-//! Who an agent is, for a store that is used without keys.
+//! Workload identity for backup stores without static keys: reads the settings that AWS and Azure inject for a
+//! ServiceAccount, and exchanges the ServiceAccount's token with Google.
 //!
-//! Owns: what each cloud has put into the pod for its ServiceAccount, and the exchange of its token at Google.
-//! Always holds: the pod's own identity is used, or none. The machine has one too, which may do what the user may not:
-//! it is never asked for.
+//! Invariants: only the pod's identity is used. The node's identity is never requested, because it may have permissions
+//! that the user lacks.
 
 use std::{fs, sync::Arc, time::Duration};
 
@@ -25,7 +25,8 @@ use tokio::{
 use super::{StoreFailed, secret};
 use crate::agent::AgentContext;
 
-/// What Amazon's webhook puts into a pod whose ServiceAccount has a role, and what its agent for EKS does.
+/// The environment variables that AWS injects into a pod: one set for IAM roles for service accounts (IRSA), and one
+/// for EKS Pod Identity.
 const AMAZON: &[&[(&str, AmazonS3ConfigKey)]] = &[
     &[
         ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
@@ -42,7 +43,7 @@ const AMAZON: &[&[(&str, AmazonS3ConfigKey)]] = &[
 const CREDENTIALS_URI: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 const STS_URL: &str = "AWS_ENDPOINT_URL_STS";
 
-/// Amazon has other names in China, and in its cloud for Europe alone.
+/// Returns the AWS domain for `region`. China and the European Sovereign Cloud have their own.
 pub(super) fn domain_of(region: &str) -> &'static str {
     match region.split('-').next() {
         Some("cn") => "amazonaws.com.cn",
@@ -58,12 +59,16 @@ pub(super) fn as_amazon_knows_it(
 ) -> Result<AmazonS3Builder, StoreFailed> {
     let is_there = |(variable, _): &(&'static str, _)| secret(context, variable).is_ok();
     let found = AMAZON.iter().find(|all| all.iter().all(is_there));
-    for (variable, key) in found.ok_or(StoreFailed::NoIdentity(
-        "Amazon; give it the annotation eks.amazonaws.com/role-arn, or an association of EKS Pod Identity",
-    ))?.iter() {
+    for (variable, key) in found
+        .ok_or(StoreFailed::NoIdentity(
+            "AWS: add the annotation eks.amazonaws.com/role-arn to it, or create an EKS Pod \
+         Identity association",
+        ))?
+        .iter()
+    {
         builder = builder.with_config(*key, secret(context, variable)?);
     }
-    // The pod's region is where its cluster may ask; a bucket may be elsewhere.
+    // Use STS in the pod's region, which the cluster can reach; the bucket may be in another region.
     let region = secret(context, "AWS_REGION").unwrap_or(bucket_region);
     let url = match secret(context, STS_URL) {
         Ok(url) => url.to_owned(),
@@ -73,7 +78,8 @@ pub(super) fn as_amazon_knows_it(
     Ok(builder)
 }
 
-/// Azure's own stores. Its token is sent along with each request, and whoever gets it may do what the pod may.
+/// The domains of Azure Blob Storage. Only these may receive the bearer token, which grants all of the pod's
+/// permissions.
 const OF_AZURE: [&str; 3] =
     [".blob.core.windows.net", ".blob.core.usgovcloudapi.net", ".blob.core.chinacloudapi.cn"];
 
@@ -91,7 +97,8 @@ pub(super) fn as_azure_knows_it(
     let value = |variable| {
         secret(context, variable).map_err(|_| {
             StoreFailed::NoIdentity(
-                "Azure; give it the annotation azure.workload.identity/client-id, and see that the webhook of Azure Workload ID runs",
+                "Azure: add the annotation azure.workload.identity/client-id to it, and check \
+                 that the Azure Workload ID webhook is running",
             )
         })
     };
@@ -108,13 +115,13 @@ pub(super) fn as_azure_knows_it(
 
 const EXCHANGE: &str = "https://sts.googleapis.com/v1/token";
 const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
-/// So long before it ends, a token is exchanged anew; until then the old one still serves.
+/// A token is refreshed this long before it expires. If the refresh fails, the old token is used until it expires.
 const EARLY: Duration = Duration::from_secs(300);
 
-/// Google's tokens for the one of a ServiceAccount.
+/// A credential provider that exchanges a ServiceAccount token for a Google access token, and caches the result.
 pub(super) struct Exchanged {
     http: HttpClient,
-    /// As Google names whom the token is from.
+    /// The STS audience, which identifies the workload identity provider.
     audience: String,
     token_file: String,
     retries: RetryConfig,
@@ -133,16 +140,16 @@ struct Answer {
     expires_in: u64,
 }
 
-/// Why Google gave no token.
+/// An error while exchanging the ServiceAccount token with Google STS.
 #[derive(Debug, thiserror::Error)]
 enum NotExchanged {
-    #[error("failed to read the token of the ServiceAccount in {0}")]
+    #[error("failed to read the ServiceAccount token from {0}")]
     NoToken(String, #[source] std::io::Error),
-    #[error("failed to ask Google for a token")]
+    #[error("failed to request a token from Google STS")]
     NoAnswer(#[from] object_store::client::HttpError),
-    #[error("failed to ask Google for a token")]
+    #[error("failed to build the token request for Google STS")]
     NoRequest(#[from] http::Error),
-    #[error("Google gives no token for this ServiceAccount: {0} {1}")]
+    #[error("Google STS did not issue a token for this ServiceAccount: {0} {1}")]
     Refused(StatusCode, String),
 }
 

@@ -1,4 +1,4 @@
-//! What stores hear of an agent: each is a list of the requests that were made.
+//! Tests of the requests that an agent sends to S3, using a fake server that records them.
 
 use std::{collections::BTreeMap, sync::Mutex};
 
@@ -23,7 +23,7 @@ type Heard = Arc<Mutex<Vec<http::request::Parts>>>;
 #[derive(Debug)]
 struct Listening {
     heard: Heard,
-    /// How lists are answered.
+    /// The response to list requests.
     lists: (StatusCode, &'static str),
 }
 
@@ -68,7 +68,7 @@ async fn opened(fields: Value, lists: (StatusCode, &'static str)) -> (Opened, He
     (open(&store, &Path::from("shop/demo/u1"), &context).await, heard)
 }
 
-/// What a store with these fields hears of two uploads, one of them in parts.
+/// Returns the requests of one simple and one multipart upload to an S3 store with these `fields`.
 async fn uploads(fields: Value) -> Vec<http::request::Parts> {
     let (store, heard) = opened(fields, EMPTY).await;
     let (store, path) = (store.expect("a store"), Path::from("a"));
@@ -117,7 +117,7 @@ async fn encryption_is_asked_for_by_name() {
         ),
     ] {
         let requests = uploads(fields.clone()).await;
-        // Parts are encrypted as the upload is that they belong to, and must not say so again.
+        // Parts inherit the encryption of their upload and must not repeat the headers.
         for request in requests.iter().take(2) {
             let names = ["", "-aws-kms-key-id"];
             let names = names.map(|it| format!("x-amz-server-side-encryption{it}"));
@@ -175,11 +175,11 @@ async fn a_store_that_does_not_show_what_is_in_it_is_none() {
     };
     let missing = refused(StatusCode::NOT_FOUND, "<Error><Code>NoSuchKey</Code></Error>").await;
     let missing = missing.unwrap_err();
-    assert!(missing.contains("there is no bucket backups in the store"), "{missing}");
-    assert!(missing.contains("take its name out of the endpoint"), "{missing}");
+    assert!(missing.contains("bucket backups does not exist in the store"), "{missing}");
+    assert!(missing.contains("remove the name from the endpoint"), "{missing}");
     let wrong = "<Code>AuthorizationHeaderMalformed</Code> the region 'us-east-1' is wrong";
     let wrong = advised(refused(StatusCode::BAD_REQUEST, wrong).await.unwrap_err());
-    assert!(wrong.starts_with("set region in the store: "), "{wrong}");
+    assert!(wrong.starts_with("set region in the store configuration: "), "{wrong}");
     let may_only_store = refused(StatusCode::FORBIDDEN, "<Code>AccessDenied</Code>").await;
     assert_eq!(may_only_store, Ok(()));
 }
@@ -202,7 +202,7 @@ async fn without_the_right_to_list_only_names_of_now_are_backed_up() {
     let keep = r#"{"last":1,"daily":0,"weekly":0}"#;
     assert_eq!(outcome(&["--keep", keep]).await, Ok(false));
     for more in [[].as_slice(), &["--keep", keep, "--only-found"]] {
-        let refused = outcome(more).await.expect_err("it may be there");
+        let refused = outcome(more).await.expect_err("the backup may already exist");
         assert!(refused.contains("s3:ListBucket"), "{refused}");
     }
 }

@@ -1,4 +1,4 @@
-//! Stores with certificates as companies have them: each is a listener on this machine that answers one request.
+//! Tests of TLS connections to stores with private CAs or self-signed certificates. Each store is a loopback listener.
 
 use std::{collections::BTreeMap, fs};
 
@@ -26,7 +26,7 @@ fn authority(names: &[&str]) -> Pair {
     (params.self_signed(&key).expect("a certificate"), key)
 }
 
-/// A company's authority, and the certificate that it has signed for a store.
+/// Returns a private CA and a server certificate for `localhost` that it has signed.
 fn company() -> (Pair, Pair) {
     let mut params = CertificateParams::new(Vec::new()).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -38,7 +38,7 @@ fn company() -> (Pair, Pair) {
     ((own, signer), (signed.expect("a certificate"), key))
 }
 
-/// A store that answers whoever trusts it, and its port.
+/// Starts a fake HTTPS store with this certificate and returns its port.
 async fn store((certificate, key): &Pair) -> u16 {
     let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -64,7 +64,7 @@ async fn store((certificate, key): &Pair) -> u16 {
     port
 }
 
-/// What comes of a request with this file under `ca.crt`.
+/// Sends a GET request with `file` as `ca.crt`, and returns the status code or the error message.
 async fn ask(url: &str, file: Option<&[u8]>) -> Result<u16, String> {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("ca.crt");
@@ -116,7 +116,7 @@ async fn what_is_no_certificate_is_refused_by_name() {
     for file in ["company-ca", &key, &pem[..200], &pem.replace('M', "?")] {
         let refused = ask("https://localhost:1/", Some(file.as_bytes())).await;
         let refused = refused.unwrap_err();
-        assert!(refused.contains("ca.crt in the store's Secret is no"), "{refused}");
+        assert!(refused.contains("ca.crt in the store's Secret is not a valid"), "{refused}");
     }
 }
 

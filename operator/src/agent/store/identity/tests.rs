@@ -1,4 +1,4 @@
-//! What clouds hear of an agent whose store has no keys.
+//! Tests of the requests that an agent sends to each cloud provider when it uses workload identity.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -21,10 +21,10 @@ use crate::{
     causes::chain,
 };
 
-/// A request: where it went, who asked, and what was said.
+/// The URL, `Authorization` header and body of each recorded request.
 type Heard = Vec<(String, String, String)>;
 
-/// Answers in turn, and the last one again.
+/// A fake cloud API that returns its responses in order and then repeats the last one.
 #[derive(Debug)]
 struct Cloud {
     answers: Lock<VecDeque<(StatusCode, &'static str)>>,
@@ -53,8 +53,8 @@ fn cloud(answers: &[(StatusCode, &'static str)]) -> (HttpClient, Arc<Lock<Heard>
     (HttpClient::new(Cloud { answers, heard: Arc::clone(&heard) }), heard)
 }
 
-/// What becomes of a store that a pod with these variables opens, and what was heard of it. `TOKEN` is the path of a
-/// file with a token in it.
+/// Opens `store` with these environment variables, and returns the result and the recorded requests. The value `TOKEN`
+/// is replaced with the path of a token file.
 async fn opened(
     store: Value,
     variables: &[(&str, &str)],
@@ -125,14 +125,14 @@ async fn without_an_identity_of_the_pod_nobody_is_asked() {
     };
     let google = json!({"gcs": {"bucket": "b", "serviceAccountName": "backups"}});
     for (store, variables, expected) in [
-        (of_amazon("eu-west-1"), vec![], "no identity at Amazon"),
-        (of_amazon("eu-west-1"), vec![ROLE[0]], "no identity at Amazon"),
-        (azure(json!({})), vec![], "no identity at Azure"),
-        (azure(json!({"endpoint": "https://example.org/a"})), vec![], "take out endpoint"),
-        (google, vec![(crate::api::STORE_TOKEN_FILE, "TOKEN")], "no identity at Google"),
+        (of_amazon("eu-west-1"), vec![], "no workload identity for AWS"),
+        (of_amazon("eu-west-1"), vec![ROLE[0]], "no workload identity for AWS"),
+        (azure(json!({})), vec![], "no workload identity for Azure"),
+        (azure(json!({"endpoint": "https://example.org/a"})), vec![], "remove endpoint"),
+        (google, vec![(crate::api::STORE_TOKEN_FILE, "TOKEN")], "no workload identity for Google"),
     ] {
         let (outcome, heard) = opened(store, &variables, &[EMPTY]).await;
-        let told = outcome.expect_err("there is none");
+        let told = outcome.expect_err("the pod has no identity");
         assert!(told.contains(expected), "{told}");
         assert_eq!(heard, []);
     }
@@ -144,7 +144,7 @@ async fn a_cloud_that_gives_nothing_is_not_taken_for_a_store_that_refuses() {
         "<Code>AccessDenied</Code> Not authorized to perform sts:AssumeRoleWithWebIdentity";
     let answers = [(StatusCode::FORBIDDEN, refused)];
     let (outcome, _) = opened(of_amazon("eu-west-1"), &ROLE, &answers).await;
-    let told = outcome.expect_err("it is refused");
+    let told = outcome.expect_err("STS denies access");
     assert!(told.starts_with("failed to get credentials for the store's ServiceAccount"), "{told}");
 }
 
