@@ -1,13 +1,11 @@
-//! Amounts as Kubernetes writes them: `1536Mi`, `0.5`, `500m`, `1e9`.
+//! Parses and compares Kubernetes resource quantities such as `1536Mi`, `0.5`, `500m` and `1e9`.
 //!
-//! Owns: reading and comparing them.
-//! Always holds: exact; an amount is a whole number of thousandths.
-//! Deliberately does not know: what is measured.
-//! Source: Kubernetes' `apimachinery/pkg/api/resource`, "Quantity".
+//! Values are exact integers in thousandths of a unit. Source: `Quantity` in Kubernetes'
+//! `apimachinery/pkg/api/resource`.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
-/// What one unit of each suffix is worth, in thousandths.
+/// The multiplier of each quantity suffix, in thousandths.
 const SUFFIXES: [(&str, i128); 14] = [
     ("Ki", 1000 << 10),
     ("Mi", 1000 << 20),
@@ -25,10 +23,10 @@ const SUFFIXES: [(&str, i128); 14] = [
     ("", 1000),
 ];
 
-/// The largest power of ten that an amount is read with: nothing that is measured in Kubernetes comes near it.
+/// The largest decimal exponent that is accepted. No real Kubernetes quantity comes near it.
 const LARGEST_EXPONENT: u32 = 18;
 
-/// Thousandths, rounded up as Kubernetes does. None when the text is no amount.
+/// Parses a quantity into thousandths of a unit, rounded up as Kubernetes does. Returns `None` if it is invalid.
 #[must_use]
 pub fn thousandths(quantity: &Quantity) -> Option<i128> {
     let text = quantity.0.as_str();
@@ -63,7 +61,7 @@ pub fn thousandths(quantity: &Quantity) -> Option<i128> {
     Some(total.div_euclid(divisor) + i128::from(total.rem_euclid(divisor) > 0))
 }
 
-/// The amount that is meant by what people write: `8 GiB`, `8gi`.
+/// Normalizes common spellings such as `8 GiB` and `8gi` to Kubernetes' quantity syntax.
 #[must_use]
 pub fn meant(text: &str) -> String {
     let text: String = text.split_whitespace().collect();
@@ -80,7 +78,7 @@ pub fn meant(text: &str) -> String {
     }
 }
 
-/// In whole units, rounded up. Kubernetes writes `1.2Gi` as thousandths of a byte.
+/// Rounds a quantity with the suffix `m` up to whole units. Kubernetes stores `1.2Gi` in thousandths of a byte.
 #[must_use]
 pub fn in_whole_units(quantity: Quantity) -> Quantity {
     match thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {
@@ -89,13 +87,13 @@ pub fn in_whole_units(quantity: Quantity) -> Quantity {
     }
 }
 
-/// Whole units, rounded down: bytes of memory.
+/// Parses a quantity into whole units, such as bytes, rounded down.
 #[must_use]
 pub fn units(quantity: &Quantity) -> Option<i128> {
     thousandths(quantity).map(|amount| amount / 1000)
 }
 
-/// Whether one amount is less than another. What cannot be read is not less than anything.
+/// Whether `one` is less than `other`. Returns `false` if either is invalid.
 #[must_use]
 pub fn less(one: &Quantity, other: &Quantity) -> bool {
     match (thousandths(one), thousandths(other)) {
@@ -104,13 +102,13 @@ pub fn less(one: &Quantity, other: &Quantity) -> bool {
     }
 }
 
-/// The smaller of two amounts.
+/// Returns the smaller of two quantities.
 #[must_use]
 pub fn smaller<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if less(one, other) { one } else { other }
 }
 
-/// The larger of two amounts.
+/// Returns the larger of two quantities.
 #[must_use]
 pub fn larger<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if less(one, other) { other } else { one }

@@ -1,6 +1,6 @@
-//! What a majority is.
+//! Raft quorum size.
 
-/// Voters that make a majority of `voters` (etcd FAQ, "What is failure tolerance").
+/// Returns the number of voters that form a majority of `voters` (etcd FAQ, "What is failure tolerance").
 #[must_use]
 pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1

@@ -1,8 +1,7 @@
-//! Telling the truth: status and conditions.
+//! Computes the status and conditions of an EtcdCluster.
 //!
-//! Owns: what users read of the cluster.
-//! Always holds: every reconcile writes what was seen in that very reconcile, also when etcd does not
-//! answer. `readyReplicas` counts voters that answered healthy just now and whose container runs.
+//! Invariants: every reconcile reports what it observed itself, even when etcd is unreachable. `readyReplicas` counts
+//! voters that just responded as healthy and whose container is running.
 
 mod conditions;
 mod connections;
@@ -39,7 +38,7 @@ pub use connections::peers;
 pub use stopped::{lacks_majority, without_majority};
 pub use transitions::{Transition, transitions};
 
-/// The status after one reconcile.
+/// Computes the cluster's status at the end of a reconcile.
 #[must_use]
 pub fn status(
     desired: &Desired,
@@ -111,7 +110,7 @@ fn selector(identity: &Identity) -> String {
     labels.collect::<Vec<_>>().join(",")
 }
 
-/// The fields about quorum loss and recoveries.
+/// Returns a status with only the fields about quorum loss and recovery set.
 fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
     let previous = &observed.status;
     let recoveries =
@@ -131,14 +130,14 @@ fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> Et
     }
 }
 
-/// All that a cluster which was made for a drill says of backups.
+/// Returns the backup status of a restore drill's cluster, which holds only the result of the key comparison.
 fn compared(observed: &Observed) -> Option<BackupStatus> {
     let drill = observed.compared.clone()?;
     Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
 }
 
-/// Voters that answered healthy just now. Where they tell nobody, their readiness probes do: a read that needs
-/// the leader, and no login.
+/// Counts the voters that just responded as healthy. If etcd requires a login, counts ready pods instead: the readiness
+/// probe is a linearizable read that needs no credentials.
 fn ready_replicas(desired: &Desired, observed: &Observed, gate: &Gate) -> u32 {
     let ready = match observed.membership {
         Membership::Withheld => observed.pods.values().filter(|pod| pod.ready).count(),
@@ -147,7 +146,7 @@ fn ready_replicas(desired: &Desired, observed: &Observed, gate: &Gate) -> u32 {
     u32::try_from(ready).unwrap_or(u32::MAX)
 }
 
-/// What the status says of each member.
+/// Computes `status.members`.
 #[must_use]
 pub fn member_statuses(
     desired: &Desired,
@@ -158,8 +157,8 @@ pub fn member_statuses(
     members::statuses(desired, observed, &Gate::new(observed, members), now)
 }
 
-/// The cluster's ID, in hexadecimal. Written once and never again: what does not match it is another
-/// cluster, unless it is the one that has taken its place by the user's wish (see [`status`]).
+/// Returns the etcd cluster ID in hexadecimal. Once recorded, it changes only through a restore that the user requested
+/// (see [`compute_status`]); any other ID belongs to a different cluster.
 #[must_use]
 pub fn cluster_id(observed: &Observed) -> Option<String> {
     let known = || match &observed.membership {
@@ -169,8 +168,8 @@ pub fn cluster_id(observed: &Observed) -> Option<String> {
     observed.status.cluster_id.clone().or_else(known)
 }
 
-/// The status while no majority answers that answered just before: it is choosing a leader, or it is
-/// lost. What was said of the cluster stands; of its members, only what still answers counts.
+/// Computes the status just after a majority stopped responding, which may be only a leader election. Keeps the
+/// previous conditions, but counts only members that still respond as healthy.
 #[must_use]
 pub fn in_doubt(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
     let previous = &observed.status;
@@ -189,7 +188,7 @@ pub fn in_doubt(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdC
     with_members(previous, members)
 }
 
-/// Whether a status counts members whose pods do not run any more.
+/// Whether the status lists a member as healthy although its pod is no longer running.
 #[must_use]
 pub fn lists_stopped_members(
     cluster: &impl AsRef<Identity>,
@@ -200,7 +199,7 @@ pub fn lists_stopped_members(
     members.any(|member| is_gone(cluster.as_ref(), member, pods))
 }
 
-/// What was said last, without those members.
+/// Returns the previous status, with members whose pods have stopped marked as unhealthy.
 #[must_use]
 pub fn mark_stopped_members(
     cluster: &impl AsRef<Identity>,
@@ -227,7 +226,7 @@ fn is_gone(identity: &Identity, member: &MemberStatus, pods: &BTreeMap<u32, PodV
     ordinal.is_some() && member.healthy && !pod.is_some_and(PodView::runs_on)
 }
 
-/// The same status with another word on its members, and on no leader.
+/// Returns `previous` with the given members, a matching `readyReplicas`, and no leader.
 fn with_members(previous: &EtcdClusterStatus, members: Vec<MemberStatus>) -> EtcdClusterStatus {
     let ready = members.iter().filter(|it| it.healthy && !it.learner && it.endpoints.is_empty());
     EtcdClusterStatus {
@@ -238,7 +237,7 @@ fn with_members(previous: &EtcdClusterStatus, members: Vec<MemberStatus>) -> Etc
     }
 }
 
-/// Whether the member with this ID, in hexadecimal, answers from a pod that is to stay.
+/// Whether the member with this hexadecimal ID responds, and is not in a terminating pod.
 fn answers(observed: &Observed, id: &str) -> bool {
     observed.pods.iter().any(|(ordinal, pod)| {
         let answer = observed.answer_of(*ordinal);
@@ -246,16 +245,15 @@ fn answers(observed: &Observed, id: &str) -> bool {
     }) || observed.others.reports().any(|it| format!("{:x}", it.member_id) == id)
 }
 
-/// Whether the status says that clients are served.
+/// Whether the `Available` condition is true.
 #[must_use]
 pub fn is_available(status: &EtcdClusterStatus) -> bool {
     let mut conditions = status.conditions.iter();
     conditions.any(|condition| condition.type_ == AVAILABLE && condition.status == "True")
 }
 
-/// Whether two statuses differ in nothing but the words on the step that was taken last. Where another
-/// step follows at once, its words come at once too; what is said of members is remembered by it, so
-/// that never waits.
+/// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a write can be skipped if
+/// another step follows immediately. Member changes are never skipped, because later reconciles depend on them.
 #[must_use]
 pub fn differ_by_a_step(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     is_same_without(one, other, |status| {
@@ -267,7 +265,7 @@ pub fn differ_by_a_step(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> b
     })
 }
 
-/// Whether two statuses say the same in other words.
+/// Whether two statuses differ, but only in their message texts.
 #[must_use]
 pub fn differ_by_words(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     let leave_out = |status: &mut EtcdClusterStatus| {
@@ -292,7 +290,7 @@ fn is_same_without(
     rest(one) == rest(other)
 }
 
-/// The status for a spec that cannot be planned: what was last seen, and what to mend.
+/// Computes the status for a spec that cannot be planned: the previous status, with conditions that say what to fix.
 #[must_use]
 pub fn refused(
     previous: &EtcdClusterStatus,
@@ -311,15 +309,17 @@ pub fn refused(
     status
 }
 
-/// A recovery counts once the survivor runs under its name.
+/// Counts quorum recoveries. A recovery counts once the surviving member runs under its recovery name.
 fn recoveries(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
     let under_way =
         members.iter().filter_map(|member| desired.identity.recovery_of_name(&member.name));
     under_way.max().unwrap_or(0).max(previous.recoveries)
 }
 
-/// Noted when the user is told how to approve a recovery, and again when an approval was for an outage before
-/// this one. Before that, a majority that falls silent during a look may agree on an entry more.
+/// Computes `status.lostAtIndex`, the last Raft index of the current outage.
+///
+/// It is fixed once the status offers a recovery, and updated if an approval belongs to an earlier outage. Until then
+/// it may change, because a majority that fails during an observation may still commit an entry.
 fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
@@ -345,7 +345,7 @@ fn retention_in_force(desired: &Desired, observed: &Observed) -> Option<Retentio
     }
 }
 
-/// Those of earlier recoveries, and of one that is under way.
+/// Returns the names of the volumes retained by past and ongoing quorum recoveries.
 fn kept_volumes(observed: &Observed) -> Vec<String> {
     let claims = observed.claims.values();
     let kept = claims.filter(|claim| claim.kept == Some(Kept::Volume));
@@ -354,7 +354,7 @@ fn kept_volumes(observed: &Observed) -> Vec<String> {
     all.into_iter().collect()
 }
 
-/// Nothing is on its way. What cannot be never will be.
+/// Whether no change is in progress. A rejected spec, or work that waits for a maintenance window, counts as settled.
 fn is_settled(
     desired: &Desired,
     observed: &Observed,
@@ -363,7 +363,7 @@ fn is_settled(
     gate: &Gate,
 ) -> bool {
     let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
-    // What was to be done and was not is what Kubernetes has refused.
+    // A planned action without an outcome means that Kubernetes rejected it.
     let is_scheduled = plan.waiting.as_ref().is_some_and(Waiting::is_scheduled);
     matches!(outcome, Outcome::Nothing)
         && plan.action.is_none()
@@ -373,7 +373,7 @@ fn is_settled(
         && others::own_voters(desired, observed, gate).0 == wanted
 }
 
-/// The latest version that a member runs. One that does not answer may run what was recorded.
+/// Returns the highest etcd version that a member runs. Includes the recorded version unless all members respond.
 fn latest_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
     let reported: Vec<&String> = members
@@ -415,10 +415,10 @@ fn phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> 
     } else if is_complete && (desired.downgrade.is_some() || rolls_out(desired, observed)) {
         Phase::Upgrading
     } else if is_complete && gate.has_quorum() && previous == Phase::Upgrading {
-        // The last one is on its way back.
+        // The last restarted member is still rejoining.
         Phase::Upgrading
     } else if is_complete && gate.has_quorum() && previous == Phase::Running {
-        // A member that is briefly away does not change what the cluster is; `Degraded` tells.
+        // A briefly unavailable member does not change the phase; `Degraded` reports it.
         Phase::Running
     } else if gate.has_quorum() {
         Phase::Scaling
@@ -427,13 +427,13 @@ fn phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> 
     }
 }
 
-/// Whether a pod is still to be replaced for what the spec says.
+/// Whether any pod still has to be recreated from the desired template.
 fn rolls_out(desired: &Desired, observed: &Observed) -> bool {
     let mut pods = observed.pods.values().filter(|_| !is_made_by_newer(observed));
     pods.any(|pod| pod.template.as_deref() != Some(desired.template_hash.as_str()))
 }
 
-/// Kubernetes' times carry whole seconds.
+/// Truncates a timestamp to whole seconds, the precision of Kubernetes' `Time`.
 fn whole_seconds(now: Timestamp) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }

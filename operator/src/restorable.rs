@@ -5,39 +5,40 @@
 
 use std::ops::RangeInclusive;
 
-/// The copies of the data of one history, by revision.
+/// The available copies of a cluster's data within one history, by etcd revision.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Copies {
-    /// Full backups whose snapshot is in the store.
+    /// The revisions of full backups whose snapshot is in the store.
     pub(crate) snapshots: Vec<i64>,
-    /// Full backups of which the store has only the manifest.
+    /// The revisions of full backups whose manifest is in the store but whose snapshot is missing.
     pub(crate) missing_snapshots: Vec<i64>,
     /// The first and last revision of each log file. A file without writes has `last = first - 1`.
     pub(crate) log: Vec<(i64, i64)>,
-    /// Volumes of members that still have their data.
+    /// The revisions on the volumes of members that still have their data.
     pub(crate) volumes: Vec<i64>,
 }
 
-/// Where the highest reachable revision is.
+/// The location of the highest recoverable revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Store,
     Volume,
 }
 
-/// Revisions that the store knows of, but cannot restore.
+/// A range of revisions that the backup store has records of but cannot restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Gap {
-    /// The highest revision that it can restore; `None` if it has no snapshot.
+    /// The highest revision that the store can restore, or `None` if it has no snapshot.
     pub(crate) restorable: Option<i64>,
     /// The highest revision in any manifest or log file.
     pub(crate) known: i64,
 }
 
-/// What can be restored.
+/// The etcd revisions that can be recovered from the backup store or from surviving volumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Restorable {
-    /// In ascending order. Each starts at a snapshot and ends where the log after it ends or has a gap.
+    /// The restorable ranges in ascending order. Each starts at a snapshot and ends at the end of the log or at its
+    /// next gap.
     pub(crate) ranges: Vec<RangeInclusive<i64>>,
     known: Option<i64>,
     on_volume: Option<i64>,
@@ -77,7 +78,7 @@ impl Restorable {
         }
     }
 
-    /// The gap that keeps the store from restoring the last revision it knows of.
+    /// Returns the gap that keeps the store from restoring its latest recorded revision.
     pub(crate) fn final_gap(&self) -> Option<Gap> {
         let restorable = self.in_store();
         self.known.filter(|known| Some(*known) > restorable).map(|known| Gap { restorable, known })

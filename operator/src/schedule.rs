@@ -1,8 +1,4 @@
-//! Times that come again.
-//!
-//! Owns: what the five fields of a schedule mean.
-//! Always holds: times are in UTC, so that no day has an hour twice or not at all.
-//! Deliberately does not know: what happens at them.
+//! Five-field cron schedules. They are evaluated in UTC, so that daylight saving time never repeats or skips an hour.
 
 use std::str::FromStr;
 
@@ -14,14 +10,14 @@ use croner::{
 };
 use jiff::Timestamp;
 
-/// A schedule that was understood.
+/// A parsed five-field cron schedule.
 #[derive(Clone, Debug)]
 pub struct Schedule(Cron);
 
 impl FromStr for Schedule {
     type Err = CronError;
 
-    /// With six fields, an hour would be read as a minute.
+    /// Rejects expressions with six fields, whose meaning would be ambiguous.
     fn from_str(text: &str) -> Result<Self, CronError> {
         let parser =
             CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
@@ -30,7 +26,7 @@ impl FromStr for Schedule {
 }
 
 impl Schedule {
-    /// The first time after this one. None when there is none, as for the 30th of February.
+    /// Returns the first occurrence after `time`, or `None` if there is none, as for 30 February.
     #[must_use]
     pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
         let found = self.0.find_next_occurrence(&of(time)?, false).ok()?;
@@ -42,7 +38,7 @@ impl Schedule {
         self.after(Timestamp::UNIX_EPOCH).is_none()
     }
 
-    /// The last time up to this one.
+    /// Returns the last occurrence at or before `time`.
     #[must_use]
     pub fn until(&self, time: Timestamp) -> Option<Timestamp> {
         let found = self.0.find_previous_occurrence(&of(time)?, true).ok()?;

@@ -1,10 +1,7 @@
-//! Calendar time as the API server has it.
+//! A wall clock that follows the API server's time, taken from the `Date` header of its responses.
 //!
-//! Owns: how far this machine's clock is off.
-//! Always holds: times in objects are those of the API server and of nodes that agree with it, so ages are
-//! reckoned by the same clock; a machine that is minutes ahead would else find members late that have just
-//! begun. Every answer carries the server's time, in whole seconds.
-//! Deliberately does not know: which of the clocks is right.
+//! Timestamps in objects come from the API server and the nodes, so ages must be measured with their clock. An operator
+//! whose clock is minutes ahead would otherwise treat new members as overdue.
 
 use std::sync::{
     Arc,
@@ -16,10 +13,10 @@ use jiff::{SignedDuration, Timestamp, fmt::rfc2822::DateTimeParser};
 
 use crate::backend::{Clock, SystemClock};
 
-/// Below this it may be the way of the answer, or the fraction that it leaves out.
+/// Smaller clock differences are ignored: they may be only latency, or the `Date` header's one-second resolution.
 const DIFFERENT: i64 = 3;
 
-/// The system's clock, put right by what the API server says. A clone is the same clock.
+/// The system clock, corrected by its offset from the API server's. Clones share the offset.
 #[derive(Clone, Debug, Default)]
 pub struct ServerClock {
     /// Seconds that the server is ahead of this machine.
@@ -27,7 +24,7 @@ pub struct ServerClock {
 }
 
 impl ServerClock {
-    /// Sets the clock by an answer of the API server, and hands it on.
+    /// Updates the clock offset from the `Date` header of an API server response, and returns the response.
     #[must_use]
     pub fn listen<Body>(&self, answer: Response<Body>) -> Response<Body> {
         let date = answer.headers().get(DATE).and_then(|it| it.to_str().ok());

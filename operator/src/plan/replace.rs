@@ -1,10 +1,8 @@
-//! Members whose data is lost are replaced: removed, and added anew with an empty volume.
+//! Replaces members that have lost their data: each is removed, then added again with an empty volume.
 //!
-//! Owns: who is replaced when, and how the new member comes to a pod and a volume of its own.
-//! Always holds: a removal is asked of the gate. After it the ordinal has no member, so its volume
-//! goes (`shrink::clean_up`), a learner is added (`grow`), and a pod that still holds the volume of
-//! the member before is restarted. Each stage can be told from the cluster alone.
-//! Deliberately does not know: how the loss was found out.
+//! Every removal must pass the quorum safety gate. The ordinal then has no member, so its PVC is deleted (`shrink`), a
+//! learner is added (`grow`), and a pod that still mounts the old volume is restarted. Each stage can be derived from
+//! the observed state alone.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -16,11 +14,11 @@ use crate::{
     validate::Desired,
 };
 
-/// A pod this young may still be given the file that it lacks.
+/// The time that a new pod gets to receive its configuration file and volume before it counts as stuck.
 const SETTLING: SignedDuration = SignedDuration::from_secs(5);
 
-/// Removes a member whose data is lost. All such members go before any is added: etcd adds nobody
-/// while a voter does not answer.
+/// Plans the removal of a member that has lost its data. All such members are removed before any is added, because etcd
+/// rejects new members while a voter is unreachable.
 pub(super) fn replace(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let answers = |id| cluster.observed.report_of(id).is_some();
     let lost = cluster.members.iter().filter_map(|(ordinal, member)| {
@@ -53,8 +51,8 @@ pub(super) fn replace(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     waiting.map_or(Step::Settled, Step::Wait)
 }
 
-/// The alarm of a member that found its data corrupt outlives it, and keeps every other member from
-/// taking writes. So does one that names nobody, or the wrong one.
+/// Disarms a stale `CORRUPT` alarm: one whose member was removed, or one that remains although no member is corrupt.
+/// Any such alarm blocks writes on the whole cluster.
 pub(super) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> Step {
     let reports = cluster.observed.all_reports();
     let nobody_is = cluster.observed.corruption == Corruption::Nobody;
@@ -64,9 +62,8 @@ pub(super) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> Step {
     gone.map_or(Step::Settled, |id| Step::Act(Action::DisarmAlarm { id }))
 }
 
-/// Restarts a pod that its member cannot use: its volume went before the pod ran. Or the member has
-/// not started yet, and its pod holds the volume of the member before, or was made before there was
-/// a configuration file.
+/// Restarts a pod that can never run its member. Either its PVC was deleted before the pod ran, or the member has not
+/// started yet and the pod mounts the previous member's volume or predates the configuration file.
 pub(super) fn refresh_pods(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
@@ -87,7 +84,7 @@ pub(super) fn refresh_pods(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     unusable.map_or(Step::Settled, Step::Act)
 }
 
-/// The same while the membership is unknown, or not there yet: a pod without a volume does nothing.
+/// Restarts a pod whose volume is missing while the membership is unknown. This is safe because such a pod cannot run.
 pub(super) fn refresh_blindly(
     desired: &Desired,
     observed: &Observed,
@@ -114,13 +111,13 @@ fn missed_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
     is_pending && claim.created >= pod.created && pod.node.is_some() && !pod.has_run()
 }
 
-/// Does not run, and is old enough for all that it needs to be there.
+/// Whether the pod is still not running after `POD_STARTUP_GRACE_PERIOD`, and is not terminating.
 fn is_waiting(pod: &PodView, now: Timestamp) -> bool {
     let age = pod.created.map(|created| now.duration_since(created));
     !pod.terminating && !pod.running && age.is_some_and(|age| age > SETTLING)
 }
 
-/// A new pod in place of this one.
+/// Returns the action that restarts the pod at `ordinal`, if that pod exists.
 pub(super) fn restart(observed: &Observed, ordinal: u32, why: Restart) -> Option<Action> {
     let uid = observed.pods.get(&ordinal)?.uid.clone();
     Some(Action::RestartPod { ordinal, uid, why })

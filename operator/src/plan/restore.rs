@@ -1,9 +1,7 @@
-//! A cluster that begins with a backup.
+//! Plans the bootstrap of a cluster from a backup. A restore pod writes the data to the first member's volume.
 //!
-//! Owns: the way from a backup to the first member.
-//! Always holds: no member starts before its volume has all of the data, and none ever begins empty: its
-//! configuration is that of a member that has started once, which without data ends and says so.
-//! Deliberately does not know: how data gets onto a volume; a pod does that.
+//! Invariants: no member starts before its volume holds all of the data. No member starts empty: it is configured like
+//! a member that has already run, so it exits with an error if the data is missing.
 
 use std::collections::BTreeSet;
 
@@ -21,46 +19,47 @@ use crate::{
     validate::Desired,
 };
 
-/// What is done for a cluster that does not begin empty.
+/// A step in bootstrapping a cluster from existing data: a backup, or the volumes of an earlier cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Restoring {
-    /// A volume of an earlier cluster is to belong to this one.
+    /// Adopt a PVC of an earlier cluster.
     TakeOver {
-        /// Whose it is.
+        /// The ordinal of the member that the PVC belongs to.
         ordinal: u32,
-        /// UID of its claim.
+        /// The UID of the PVC.
         claim: String,
     },
-    /// A pod is to put the backup onto the volume of the first member.
+    /// Create the restore pod, which writes the backup to the first member's volume.
     Fetch,
-    /// It has. The volume's claim is to say so.
+    /// Record on the PVC that the restore pod has succeeded.
     Accept {
-        /// UID of the claim.
+        /// The UID of the PVC.
         claim: String,
-        /// Name of the backup.
+        /// The name of the restored backup.
         backup: String,
     },
-    /// A pod that has ended is to go.
+    /// Delete a restore pod that has finished or is stuck.
     CleanUp {
-        /// Its UID.
+        /// The UID of the restore pod.
         pod: String,
     },
 }
 
-/// A pod that waits for longer has a problem.
+/// A restore pod that has not started within this time is reported as a fault.
 pub(super) const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
-/// One that still does not start is made anew: the spec may have changed since, and a pod keeps what it was made from.
+/// A restore pod that has not started within this time is recreated, so that it picks up any spec changes.
 const STUCK_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
-/// What a data dir takes beside its database: etcd makes files of 64 MB for its log, one ahead.
+/// The disk space that a data directory needs besides its database: two 64 MB WAL files, one of them preallocated.
 const LOG: i128 = 128 << 20;
 
-/// Between two tries, at first and at most; in between it grows with the time that all has taken.
+/// The minimum delay between restore attempts. The delay grows with the elapsed time, up to `MAX_RETRY_DELAY`.
 const PAUSE: SignedDuration = SignedDuration::from_secs(10);
 const PAUSE_AT_MOST: SignedDuration = SignedDuration::from_mins(5);
 
-/// Puts the data onto the first member's volume, then records the cluster. Its member starts like a seeded one.
+/// Plans the restore onto the first member's volume, then records the cluster ID. The member then starts like a seeded
+/// one.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let view = observed.restore.as_ref();
     let pod = view.and_then(|view| view.pod.as_ref());
@@ -109,7 +108,7 @@ fn record(desired: &Desired, observed: &Observed) -> Option<Plan> {
     })
 }
 
-/// The next try. Until one succeeds, what the last one has failed for stays of interest.
+/// Returns a plan that waits for the next restore attempt and keeps reporting the previous attempt's error.
 pub(super) fn again(step: Option<Restoring>, observed: &Observed) -> Plan {
     let trouble = match &observed.status.restore {
         Some(restore) => {
@@ -121,7 +120,7 @@ pub(super) fn again(step: Option<Restoring>, observed: &Observed) -> Plan {
     waiting(step, trouble, lasts)
 }
 
-/// Why the volume of the first member is too small, if it is.
+/// Returns an error message if the backup exceeds the database quota or does not fit on the first member's volume.
 pub(super) fn lacks_room(
     desired: &Desired,
     observed: &Observed,
@@ -132,14 +131,14 @@ pub(super) fn lacks_room(
     let has = has.unwrap_or(&desired.storage_size);
     if let Some(size) = source.size.filter(|size| *size >= desired.options.quota()) {
         return Some(format!(
-            "its data takes {} MiB and the quota is {} MiB: {}",
+            "the backup needs {} MiB but the database quota is {} MiB: {}",
             size >> 20,
             desired.options.quota() >> 20,
             desired.defaults.larger_quota()
         ));
     }
-    // The data of the member that makes room stays beside it, and so does what an earlier one had that made room without
-    // a backup. What was backed up goes first.
+    // An in-place restore keeps the replaced data on the volume, along with the data from an earlier in-place restore
+    // that had no backup. Leftover data that was backed up is deleted first.
     let earlier = observed.status.members.iter().filter_map(|it| it.db_size);
     let earlier = earlier.max().filter(|_| source.replaces.is_some());
     let made_room = claim.and_then(|it| it.replaces.as_ref());
@@ -150,7 +149,8 @@ pub(super) fn lacks_room(
     (quantity::units(has)? < needed).then(|| {
         let mebibytes = (needed + (1 << 20) - 1) >> 20;
         format!(
-            "its data takes {mebibytes}Mi and the volume of the first member has {}: set spec.storage.size to {mebibytes}Mi or more",
+            "the backup needs {mebibytes}Mi but the first member's volume has only {}: set \
+             spec.storage.size to {mebibytes}Mi or more",
             has.0
         )
     })
@@ -196,7 +196,7 @@ pub(super) fn follow(pod: &AgentPod, observed: &Observed, now: Timestamp) -> Pla
     }
 }
 
-/// Whether it was noted down that a volume has this backup, to begin in place of that cluster.
+/// Whether the PVC is marked as holding `backup`, restored in place of the cluster that `replaces` identifies.
 pub(super) fn has(claim: &ClaimView, backup: &String, replaces: Option<&String>) -> bool {
     claim.restored.as_ref() == Some(backup) && claim.replaces.as_ref() == replaces
 }
@@ -207,15 +207,17 @@ fn pause(observed: &Observed, finished: Option<Timestamp>) -> SignedDuration {
     (took.unwrap_or_default() / 4).clamp(PAUSE, PAUSE_AT_MOST)
 }
 
-/// A kubelet that has not ended a pod by then, a while after its time was up, does not answer.
+/// A pod that is still terminating this long after its grace period is on an unreachable node.
 const ENDS_WITHIN: SignedDuration = SignedDuration::from_secs(30);
 
-/// What is told of a pod that does not end: nobody else may have the volume before.
+/// Returns a plan that reports a restore pod stuck terminating on an unreachable node. It blocks the volume until it is
+/// gone.
 fn leaving(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
     let late = now.duration_since(pod.gone_by?) >= ENDS_WITHIN;
     let node = pod.node.as_ref().filter(|_| late)?;
     let trouble = format!(
-        "pod {} cannot end on node {node}, which does not answer: bring the node back, or delete its Node if it is off for good",
+        "pod {} is stuck terminating on unreachable node {node}: bring the node back, or delete \
+         the Node object if it is permanently shut down",
         pod.name
     );
     Some(waiting(None, Some(trouble), true))
@@ -229,14 +231,14 @@ pub(super) fn tidy(pod: &AgentPod, now: Timestamp) -> Plan {
     waiting(step, None, false)
 }
 
-/// IDs of the cluster that begins with what is on the first member's volume, and of that member.
+/// Returns the cluster ID and member ID for the restored data on the first member's volume.
 pub(super) fn ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating)?;
     let (backup, replaces) = (claim.restored.as_ref()?, claim.replaces.as_ref());
     Some(desired.identity.restored_ids(backup, replaces))
 }
 
-/// The first member, with its data.
+/// Returns the plan that starts the first member on the restored data.
 pub(super) fn start(desired: &Desired, observed: &Observed) -> Plan {
     let first = desired.identity.bootstrap_member_id(0);
     let id = ids(desired, observed).map_or(first, |(_, member)| member);

@@ -14,22 +14,24 @@ use crate::{
     validate::Desired,
 };
 
-/// The time that the user has to fix what blocks a request, such as a volume that is too small.
+/// The time that the user has to fix a problem that blocks a restore request, such as a volume that is too small.
 const BLOCKED_LIMIT: SignedDuration = SignedDuration::from_mins(10);
 
-/// The time for the backup that comes first, which is retried for an hour, and for a pause.
+/// The maximum time that a restore request may stay pending. Covers the pre-restore backup, which is retried for an
+/// hour, and a paused cluster.
 const PENDING_LIMIT: SignedDuration = SignedDuration::from_hours(2);
 
-/// The first advice in an outage is planned before the status records when the outage began.
+/// The tolerance when comparing outage start times. The operator first recommends a restore before the status records
+/// the outage.
 const STATUS_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
-/// What the status says about the current request.
+/// Returns `status.restore` if it refers to the current restore request.
 pub(crate) fn recorded(observed: &Observed) -> Option<&RestoreStatus> {
     let request = observed.restore_request.as_ref()?;
     observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(&request.value))
 }
 
-/// Why the current request will never run, if it is rejected.
+/// Returns the rejection message if the current restore request will never run.
 pub(crate) fn rejection(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     let recorded = recorded(observed);
     if let Some(rejected) = recorded.filter(|it| it.phase == RestorePhase::Rejected) {
@@ -45,7 +47,8 @@ pub(crate) fn rejection(desired: &Desired, observed: &Observed, now: Timestamp) 
     if has_begun(&desired.identity, observed) {
         return None;
     }
-    // A cluster that takes no writes loses nothing while the request waits, and the request may be its only way back.
+    // An unavailable cluster accepts no writes, so waiting loses nothing, and the request may be the only way to
+    // recover.
     let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
     let serves = runs && observed.membership.is_confirmed();
     let why = match request.outage {
@@ -56,12 +59,13 @@ pub(crate) fn rejection(desired: &Desired, observed: &Observed, now: Timestamp) 
         _ => return None,
     };
     Some(format!(
-        "the restore {value} is rejected and will not run: {why}. Remove the annotation {RESTORE_ANNOTATION}; to try \
-         again, set it anew once this message is gone"
+        "restore request {value} is rejected and will not run: {why}. Remove the annotation \
+         {RESTORE_ANNOTATION}; to try again, set it again once this message is gone"
     ))
 }
 
-/// An older CRD has no `status.restore`. The conditions then carry the rejection, as long as no other problem replaces it.
+/// Finds the rejection in the conditions, for an older CRD that lacks `status.restore`. It lasts only until another
+/// problem replaces that condition.
 fn rejection_in_conditions(observed: &Observed, value: &str) -> Option<String> {
     let mut rejections =
         observed.status.conditions.iter().filter(|it| it.reason == RESTORE_REJECTED);

@@ -1,11 +1,12 @@
-//! Rollouts: every member comes to run what the spec says, one at a time.
+//! Rolling restarts that bring the members up to date with the spec, one at a time. A pod is outdated when its template
+//! hash differs from the desired one.
 //!
-//! Owns: which pod is outdated, who is restarted next, and what must hold before.
-//! Always holds: a healthy member is restarted only while every other one is healthy, ready and
-//! close to the leader, and while nobody joins or leaves; the leader comes last, after handing over
-//! to a member that runs the new template. A member that does not run at all is restarted without
-//! asking, since the edit may be its cure (a bad image that is taken back), and nothing gets worse.
-//! Deliberately does not know: what has changed; a pod carries the hash of what it was made from.
+//! Invariants:
+//! - A healthy member is restarted only while all others are healthy, ready and caught up, and no membership change is
+//!   in progress.
+//! - The leader goes last, after transferring leadership to a member that runs the new template.
+//! - A member that is not running is restarted without these checks: the edit may fix it (a reverted bad image), and
+//!   the restart cannot make things worse.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -22,11 +23,11 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// How long nobody must have been served before a member that runs without being of use counts as
-/// broken: longer than elections, restarts and the API server's absence take.
+/// How long the cluster must be unavailable before a running but unready member counts as broken. Longer than an
+/// election, a restart or an API server outage.
 const GIVEN_UP_AFTER: SignedDuration = SignedDuration::from_secs(60);
 
-/// Restarts an outdated member that is of no use as it is.
+/// Restarts a member that is both outdated and broken, without waiting for its turn in the rollout.
 pub(super) fn restart_broken(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let sick: Vec<u64> = cluster.gate.sick().collect();
@@ -63,7 +64,8 @@ fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u3
         && !evacuate::takes_data_along(desired, observed, ordinal)
 }
 
-/// While the live template stays, a new pod only helps a member that did not start from that template and its configuration.
+/// Whether recreating the pod would change anything. While the live template is kept, that is only so if the pod has
+/// another template or configuration, or the user requested a restart.
 fn restart_helps(desired: &Desired, observed: &Observed, pod: &PodView, now: Timestamp) -> bool {
     pod.misconfigured
         || pod.restart_asked
@@ -94,8 +96,8 @@ fn repair(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) 
     }
 }
 
-/// The same while the membership is unknown, or not there yet: only pods of which Kubernetes
-/// itself says that they do nothing.
+/// Restarts an outdated, broken pod while the membership is unknown. Only considers pods that Kubernetes reports as not
+/// running, or as unready during a long outage.
 pub(super) fn restart_broken_blindly(
     desired: &Desired,
     observed: &Observed,
@@ -117,7 +119,7 @@ pub(super) fn restart_broken_blindly(
     }
 }
 
-/// Restarts an outdated pod, once its successor would be made from the new template.
+/// Returns the action that restarts an outdated pod, once the StatefulSet would recreate it from the new template.
 pub(super) fn restart(desired: &Desired, observed: &Observed, ordinal: u32) -> Option<Action> {
     match begin(desired, observed, ordinal) {
         Step::Act(action) => Some(action),
@@ -125,7 +127,7 @@ pub(super) fn restart(desired: &Desired, observed: &Observed, ordinal: u32) -> O
     }
 }
 
-/// Restarts the next healthy member that is outdated, or that the user wants restarted.
+/// Restarts the next healthy member that is outdated or has a restart request from the user.
 pub(super) fn advance(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let desired = cluster.desired;
     let outdated: Vec<(u32, &Member)> = cluster
@@ -162,7 +164,7 @@ pub(super) fn advance(cluster: &Cluster<'_>, now: Timestamp) -> Step {
             return wait(why);
         }
     }
-    // Whoever comes back as he was has no other release to get ready for.
+    // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
     let comes_back = cluster
         .observed
         .pods
@@ -186,24 +188,26 @@ pub(super) fn advance(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     }
     moves::hand_over(cluster, ordinal, member.id)
         .or_else(|| moves::pass_to_external(cluster, ordinal))
-        .map_or_else(|| wait("no other voter can take over leadership".to_owned()), Step::Act)
+        .map_or_else(|| wait("another voter can take over leadership".to_owned()), Step::Act)
 }
 
-/// Why members do not follow a new release of the operator yet.
+/// Returns the condition that a rollout waits for, if other clusters get a new operator release first or external
+/// members block a version change.
 fn follows_a_release(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
-    let ahead = ahead
-        .map(|ahead| format!("it is its turn to follow the new release of the operator: {ahead}"));
+    let ahead = ahead.map(|ahead| {
+        format!("it is this cluster's turn to be updated for the new operator release: {ahead}")
+    });
     ahead.or_else(|| others::hold_back_a_release(cluster))
 }
 
-/// Whether the template of the pods is that of a release which knows more than this one.
+/// Whether a newer operator release rendered the StatefulSet's pod template.
 pub(crate) fn is_made_by_newer(observed: &Observed) -> bool {
     let set = observed.stateful_set.as_ref();
     set.is_some_and(|set| set.rendering > RENDERING)
 }
 
-/// Whether a pod is only to be restarted, and its successor is made from the same template.
+/// Whether the user requested a restart of the pod and it would be recreated from the same template.
 fn comes_back_as_it_was(observed: &Observed, pod: &PodView) -> bool {
     let set = settled_set(observed);
     pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
@@ -211,7 +215,8 @@ fn comes_back_as_it_was(observed: &Observed, pod: &PodView) -> bool {
 
 const UNSEEN: &str = "the StatefulSet controller has seen the new template";
 
-/// Deleting a pod before its successor would be made from the new template were in vain.
+/// Restarts the pod, or waits until the StatefulSet controller has seen the new template. An earlier restart would
+/// recreate the old pod.
 fn begin(desired: &Desired, observed: &Observed, ordinal: u32) -> Step {
     let set = observed.stateful_set.as_ref().filter(|set| !set.terminating);
     let seen = set.is_some_and(|set| {
@@ -238,12 +243,12 @@ pub(super) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
     !pod.terminating && (!is_wanted || pod.misconfigured || pod.restart_asked)
 }
 
-/// Runs, but its kubelet has not said so yet.
+/// Whether the member responds although the kubelet has not yet reported its pod as running.
 fn runs_unseen(observed: &Observed, ordinal: u32, pod: &PodView) -> bool {
     !pod.running && observed.answer_of(ordinal).is_some()
 }
 
-/// Sees a leader again although it is not ready yet. Its vote may be what keeps the leader there.
+/// Whether an unready member sees a leader again and has not been unready for long. The leader may depend on its vote.
 fn comes_back(observed: &Observed, member: &Member, pod: &PodView, now: Timestamp) -> bool {
     let report = observed.report_of(member.id);
     let sees_leader = report.is_some_and(|report| report.leader.is_some());
@@ -251,7 +256,7 @@ fn comes_back(observed: &Observed, member: &Member, pod: &PodView, now: Timestam
     sees_leader && !pod.withdrawn.is_some_and(long)
 }
 
-/// Runs, is not ready, and nobody has been served for long.
+/// Whether the pod is not ready and the cluster has been unavailable for at least `BROKEN_MEMBER_TIMEOUT`.
 fn broken(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let ready = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
     !ready
@@ -259,7 +264,7 @@ fn broken(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
             .is_some_and(|since| now.duration_since(since) >= GIVEN_UP_AFTER)
 }
 
-/// Not while it was stopped, nor while it comes back from there: nobody was to be served.
+/// Returns when the cluster became unavailable. A cluster that is stopped or resuming does not count as unavailable.
 pub(super) fn unavailable_since(status: &EtcdClusterStatus) -> Option<Timestamp> {
     let mut conditions = status.conditions.iter();
     conditions
@@ -270,8 +275,8 @@ pub(super) fn unavailable_since(status: &EtcdClusterStatus) -> Option<Timestamp>
         .map(|condition| condition.last_transition_time.0)
 }
 
-/// The spec was judged by what the status said. The last member may have gone on to the next minor release since, and
-/// the cluster with it: whoever were restarted then would not start again.
+/// Returns the condition to wait for if a restarted member could not start because all members already run a later
+/// minor version than the spec. The spec was validated against the status, which may predate the last member's upgrade.
 fn would_not_start(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
@@ -285,14 +290,16 @@ fn would_not_start(cluster: &Cluster<'_>) -> Option<String> {
     (all_went_on && !is_prepared).then(|| database_format::format_of(version))
 }
 
-/// The first member goes to another minor release once there is a backup from before.
+/// Returns the condition to wait for while the backup that precedes a minor version change is incomplete.
 pub(super) fn unsaved(observed: &Observed) -> Option<String> {
     let backup = observed.backups.as_ref()?.before_upgrade.as_ref()?;
-    Some(format!("EtcdBackup {backup} is complete; if it has failed, delete it for another one"))
+    Some(format!(
+        "EtcdBackup {backup} is complete; if it has failed, delete it to start another one"
+    ))
 }
 
-/// Volumes say which release had their data, and a later cluster goes by that: so they have to keep up with another minor
-/// release.
+/// Returns the condition to wait for if Kubernetes rejects the operator's writes before a minor upgrade. PVCs must
+/// record the new etcd version, because a cluster that adopts them relies on it.
 fn unnoted(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();
@@ -301,7 +308,8 @@ fn unnoted(cluster: &Cluster<'_>) -> Option<String> {
     leaves.then(|| format!("Kubernetes lets the operator {what} ({why})"))
 }
 
-/// What keeps healthy members from being restarted, or busy with themselves: somebody else needs them.
+/// Returns the condition to wait for before a healthy member may be restarted or defragmented: every voter must be
+/// healthy, ready and caught up.
 pub(super) fn unfit(cluster: &Cluster<'_>) -> Option<String> {
     if let Some(id) = cluster.gate.sick().next() {
         return Some(format!("{} is healthy ({})", cluster.name_of(id), cluster.why_unhealthy(id)));
@@ -318,7 +326,7 @@ pub(super) fn unfit(cluster: &Cluster<'_>) -> Option<String> {
         if !ready {
             Some(format!("{name} is ready"))
         } else if behind > CLOSE_ENOUGH {
-            Some(format!("{name} has caught up, it lacks {behind} log entries"))
+            Some(format!("{name} has caught up (it is {behind} log entries behind)"))
         } else {
             None
         }
@@ -343,7 +351,7 @@ fn progress(
     }
 }
 
-/// From which version to which, if that is what changes.
+/// Returns the current and desired etcd versions, if they differ.
 fn change(desired: &Desired, observed: &Observed) -> Option<(String, String)> {
     let wanted = desired.version.to_string();
     let reports = observed.reports.values().flatten();

@@ -1,9 +1,7 @@
-//! The order of work.
+//! The planner's rules for members, in priority order. Each rule is implemented in its own module.
 //!
-//! Owns: the table of rules, and which of them has its say first.
-//! Always holds: there is one order, whether a majority answers or not. A rule that can end a pod never
-//! ends one that is the last to protect its data.
-//! Deliberately does not know: what a rule looks for; each has a file of its own.
+//! Invariants: the order is the same with and without quorum. No rule deletes a pod that is the only thing keeping its
+//! member's deleted PVC alive.
 
 use jiff::Timestamp;
 
@@ -14,20 +12,20 @@ use super::{
 };
 use crate::{observe::Observed, validate::Desired};
 
-/// What one rule has to say.
+/// The result of one planner rule: an action, a reason to wait, or nothing to do.
 pub(super) enum Step {
     Act(Action),
     Wait(Waiting),
     Settled,
 }
 
-/// What a rule does while the membership is known.
+/// A planner rule that runs while the membership is known.
 type Known = fn(&Cluster<'_>, Timestamp) -> Step;
-/// What it dares while nobody answers for a majority: only what harms nobody and may be the cure.
+/// A planner rule that runs without quorum. It may only take harmless actions that could end the outage.
 type Unknown = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
 
-/// First repairs, then what was begun, then who has to be replaced, growth, shrinking, and last, when
-/// nobody joins or leaves any more, restarts of healthy members and room in their databases.
+/// The rules in priority order: repairs, changes in progress, replacements, scale-up, scale-down, and, once the
+/// membership is stable, rolling restarts and defragmentation.
 const RULES: [(&str, Known, Option<Unknown>); 23] = [
     (
         "restart pods that their members cannot use",
@@ -98,7 +96,7 @@ macro_rules! other_rules {
     };
 }
 
-// Those that come before the order of work, while there is no membership to work on.
+// Rules outside `RULES`, most of which run before there is a membership to work on.
 other_rules! {
     SPARE_OTHERS = "leave objects of others as they are";
     BEGIN = "begin the cluster";
@@ -116,7 +114,7 @@ fn act(action: Option<Action>) -> Step {
     action.map_or(Step::Settled, Step::Act)
 }
 
-/// What the first rule wants that has something to do; else what the first one waits for. With its name.
+/// Returns the first action that any rule proposes, or else the first reason to wait, with the name of that rule.
 pub(super) fn next_step(cluster: &Cluster<'_>, now: Timestamp) -> (Step, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let spare = |action| evacuate::spare(desired, observed, action);
@@ -148,7 +146,8 @@ pub(super) fn next_step(cluster: &Cluster<'_>, now: Timestamp) -> (Step, Option<
     (settled, None)
 }
 
-/// The same while nobody answers for a majority. Volumes grow beside whatever else is waited for.
+/// Returns the first repair action that is safe without quorum, with the name of its rule. Falls back to volume
+/// expansion, which waits for nothing.
 pub(super) fn cure(
     desired: &Desired,
     observed: &Observed,
@@ -169,7 +168,7 @@ pub(super) fn grow_volumes(
     volumes::grow(desired, observed).map(|action| (action, GROW_VOLUMES))
 }
 
-/// All is well, and the spec asks for what cannot be.
+/// Reports a spec that cannot be applied, or a conflicting unowned object, when no rule has anything to do.
 fn refused(desired: &Desired, observed: &Observed) -> Step {
     let version = desired.version_refused.map(Waiting::VersionRefused);
     let why = desired.refused.clone();
@@ -179,7 +178,7 @@ fn refused(desired: &Desired, observed: &Observed) -> Step {
     waiting.map_or(Step::Settled, Step::Wait)
 }
 
-/// At the wanted size, yet somebody does not answer.
+/// Reports an unhealthy voter when no rule has anything to do.
 fn sick_voter(cluster: &Cluster<'_>) -> Step {
     let sick = cluster.gate.sick().next();
     if let Some(waiting) = sick.and_then(|_| fence::holds(cluster)) {

@@ -19,65 +19,67 @@ use crate::{
     validate::Desired,
 };
 
-/// How long a majority of seeded volumes waits for a seed pod that has a node.
+/// How long the bootstrap waits for a scheduled seed pod once a majority of volumes is seeded.
 const WAIT_FOR_SCHEDULED: SignedDuration = SignedDuration::from_mins(1);
-/// The same for one that is unschedulable, refused or has failed.
+/// How long the bootstrap waits for an unschedulable, rejected or failed seed pod once a majority of volumes is seeded.
 const WAIT_FOR_OTHERS: SignedDuration = SignedDuration::from_secs(10);
 
-/// How long a failed seed pod is kept, at first and at most, so that the user can read its error.
+/// The minimum time that a failed seed pod is kept before a retry, so that the user can read its error.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_secs(10);
 const RETRY_AT_MOST_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
-/// Seeds get this much longer than other pods before a resync. A needless one delays the kubelet's deletion of the pod by a second.
+/// The extra time that seed pods get before a kubelet resync is triggered. A needless resync delays the pod's deletion
+/// by a second.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
-/// A pod that is still terminating this long after its grace period is on a node that does not answer.
+/// A pod that is still terminating this long after its grace period is on an unreachable node.
 const GONE_WITHIN: SignedDuration = SignedDuration::from_secs(30);
 
 /// The next step in the bootstrap of an empty cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seeding {
-    /// Create what these ordinals lack: first the PVC, then the seed pod.
+    /// Create the missing objects for these ordinals: first the PVC, then the seed pod.
     Create {
-        /// The cluster that is bootstrapped.
+        /// The cluster being bootstrapped.
         cluster: InitialCluster,
         /// The ordinals that have no seed pod.
         ordinals: Vec<u32>,
     },
     /// Annotate a seed pod, so that the kubelet notices that its PVC is bound.
     Resync {
-        /// Its ordinal.
+        /// The ordinal of the seed pod.
         ordinal: u32,
     },
     /// Seed again with fewer members. The others join later, as learners.
     Limit {
-        /// The new number of first members.
+        /// The new number of initial members.
         members: u32,
     },
-    /// Record the cluster in its status.
+    /// Record the cluster ID and the initial members in the status.
     Record {
-        /// The cluster that is bootstrapped.
+        /// The cluster being bootstrapped.
         cluster: InitialCluster,
         /// UIDs of the PVCs, by ordinal.
         volumes: BTreeMap<u32, String>,
     },
     /// Delete seed pods.
     Delete {
-        /// Their UIDs, by ordinal.
+        /// The UIDs of the seed pods, by ordinal.
         pods: BTreeMap<u32, String>,
-        /// In which way.
+        /// The deletion mode.
         how: SeedDeletion,
     },
 }
 
-/// How seed pods are deleted.
+/// The mode in which seed pods are deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeedDeletion {
-    /// With a grace period.
+    /// Delete with a grace period.
     Graceful,
-    /// The same, and they lose their labels, so that anti-affinity no longer counts them when the members are scheduled.
+    /// Delete with a grace period and remove the labels, so that anti-affinity ignores the seed pods when the members
+    /// are scheduled.
     ForMembers,
-    /// Without a grace period, because their node does not answer.
+    /// Delete without a grace period, because the node is unreachable.
     Forced,
 }
 
@@ -85,17 +87,17 @@ impl fmt::Display for Seeding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create { cluster, .. } => {
-                write!(f, "create the PVCs and seed pods of {} first members", cluster.members)
+                write!(f, "create the PVCs and seed pods of {} initial members", cluster.members)
             }
             Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
             Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
-            Self::Record { .. } => f.write_str("record the cluster ID and the first members"),
+            Self::Record { .. } => f.write_str("record the cluster ID and the initial members"),
             Self::Delete { pods, .. } => write!(f, "delete {} seed pods", pods.len()),
         }
     }
 }
 
-/// The next step for a cluster that has neither an ID nor a StatefulSet.
+/// Plans the next bootstrap step for a cluster that has neither an ID nor a StatefulSet.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
     let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
@@ -156,8 +158,9 @@ impl FirstMembers<'_> {
         is_complete.then(|| Seeding::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Gives up on the seeds that do not start, if the others are a majority of the wanted size. Starting their members
-    /// unseeded would not do: the scheduler could give them the nodes that the seeded volumes are bound to.
+    /// Gives up on seed pods that do not start, if the seeded ones are a majority of the desired size. Starting
+    /// unseeded members instead is unsafe: the scheduler could give them the nodes that the seeded volumes are bound
+    /// to.
     fn limit(&self) -> Option<Seeding> {
         let seeded: BTreeMap<u32, &SeedView> = self.seeded().collect();
         let mut others = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
@@ -194,7 +197,7 @@ impl FirstMembers<'_> {
         })
     }
 
-    /// The PVC of a first member, unless it is being deleted.
+    /// Returns the PVC of an initial member, unless it is being deleted.
     fn claim(&self, ordinal: u32) -> Option<&ClaimView> {
         let claim = self.observed.claims.get(&ordinal);
         claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
@@ -211,7 +214,8 @@ impl FirstMembers<'_> {
         (is_outdated || has_failed) && !seed.pod.terminating
     }
 
-    /// The pause grows with the time that the bootstrap has taken.
+    /// Whether the retry delay of a failed seed pod has passed. The delay grows with the time that the bootstrap has
+    /// taken.
     fn may_retry(&self, ordinal: u32, seed: &SeedView) -> bool {
         let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
         let began = self.claim(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
@@ -219,7 +223,7 @@ impl FirstMembers<'_> {
         self.now.duration_since(ended) >= pause
     }
 
-    /// A failure of any seed, or else the first reason why one does not run.
+    /// Returns the first seed pod failure, or else the first reason why a seed pod is not running.
     fn trouble(&self) -> Option<String> {
         let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
         let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {

@@ -1,9 +1,7 @@
-//! Shrinking: the leader hands over, the member is removed, its pod and its volume go.
+//! Scale-down: transfers leadership if needed, removes a member, then deletes its pod and PVC.
 //!
-//! Owns: who leaves, and in which order things go.
-//! Always holds: the membership shrinks before the pods do; a removal is asked of the gate; the dead
-//! leave before the living.
-//! Deliberately does not know: how many pods there are; they follow the membership.
+//! Invariants: a member is removed before its pod is. Every removal must pass the quorum safety gate. Dead members are
+//! removed before healthy ones.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -16,14 +14,13 @@ use crate::{
     validate::Desired,
 };
 
-/// A member that has been silent this long is taken for dead when somebody has to go: its node would
-/// have been back after a reboot.
+/// A member that has been unreachable for this long counts as dead during a scale-down. Longer than a node reboot.
 const DEAD_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
-/// Removes a member that is too many, after it gave leadership away.
+/// Plans the removal of one surplus member. A leader transfers leadership first.
 pub(super) fn shrink(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let desired = cluster.desired;
-    // One whose volume is going makes room by itself.
+    // Replacing a member whose PVC was deleted already removes the surplus member.
     if cluster.voter_count() <= desired.size || evacuate::is_under_way(cluster) {
         return Step::Settled;
     }
@@ -46,23 +43,25 @@ pub(super) fn shrink(cluster: &Cluster<'_>, now: Timestamp) -> Step {
         Some(handover) => Step::Act(handover),
         None => Step::Wait(Waiting::VoterUnhealthy {
             member: name,
-            why: "it leads, and no other voter is healthy enough to take over".to_owned(),
+            why: "it is the leader, and no other voter is healthy enough to take over".to_owned(),
         }),
     }
 }
 
-/// The member with the highest ordinal, unless a silent one can go in its place: from the ordinals
-/// that are too many anyway, or from any, where the cluster could bear no further failure without the
-/// living one, or would have fewer copies of the data than members are wanted.
+/// Chooses the member to remove, by default the one with the highest ordinal.
+///
+/// An unreachable member is preferred if its ordinal is beyond the desired size. It is also preferred if removing a
+/// healthy one would leave no fault tolerance, or fewer copies of the data than the desired size.
 ///
 /// # Errors
-/// When the silent one may only be rebooting.
+///
+/// Returns a reason to wait while the unreachable member may only be rebooting.
 fn leaving<'a>(
     desired: &Desired,
     cluster: &Cluster<'a>,
     now: Timestamp,
 ) -> Result<Option<(u32, &'a Member)>, Waiting> {
-    // One whose pod is being ended may answer for the last time.
+    // A member whose pod is terminating may still respond, but is about to stop.
     let is_silent = |ordinal: u32, member: &Member| {
         let pod = cluster.observed.pods.get(&ordinal);
         cluster.observed.report_of(member.id).is_none() || pod.is_some_and(|pod| pod.terminating)
@@ -85,39 +84,43 @@ fn leaving<'a>(
     Err(Waiting::VoterUnhealthy {
         member: cluster.desired.identity.member(silent.0),
         why: format!(
-            "{}; it leaves in place of a living one if it stays away",
+            "{}; if it stays down, it will be removed instead of a healthy member",
             cluster.why_unhealthy(silent.1.id)
         ),
     })
 }
 
-/// Whether one more failure can be borne now, and none once a healthy member has left.
+/// Whether the cluster tolerates a failure now, but would not after removing a healthy member.
 fn costs_the_last_margin(cluster: &Cluster<'_>) -> bool {
     let (healthy, voters) = (cluster.gate.healthy(), cluster.gate.voters());
     let margin = |healthy: usize, voters: usize| healthy.saturating_sub(quorum(voters));
     margin(healthy, voters) > 0 && margin(healthy - 1, voters - 1) == 0
 }
 
-/// Whether a healthy member has one of the copies that are wanted. The silent one may have lost its own.
+/// Whether removing a healthy member would leave fewer healthy copies of the data than the desired size. An unreachable
+/// member may have lost its copy.
 fn costs_a_copy(cluster: &Cluster<'_>) -> bool {
     let wanted = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     cluster.gate.healthy() <= wanted
 }
 
-/// A StatefulSet makes a claim just before its pod, or anew for a pod whose claim is gone.
+/// A PVC that is at most this much older than a pod was created for that pod. The StatefulSet controller creates it
+/// just before the pod, or later if it goes missing.
 const MADE_TOGETHER: SignedDuration = SignedDuration::from_secs(2);
 
-/// Whether a claim was made for a pod that has never run. Nothing is on its volume, and if it were deleted, the
-/// StatefulSet would only make the next one.
+/// Whether a PVC was created for a pod that has never run. Its volume is empty, and the StatefulSet controller would
+/// only recreate it if it were deleted.
 fn is_unused(claim: &ClaimView, pod: &PodView) -> bool {
     let made = claim.created.zip(pod.created);
     let for_it = made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MADE_TOGETHER);
     for_it && !pod.has_run() && !pod.terminating
 }
 
-/// Volumes of members that are no more. Above the members the pod goes first, by itself. Between
-/// them the StatefulSet keeps a pod, which lets go of the volume when the next member is added; where
-/// none will be, the pod goes with those above it.
+/// Deletes the PVC of a removed member.
+///
+/// Above the highest member's ordinal, the StatefulSet deletes the pod first. In a gap between members it keeps the
+/// pod, which releases the volume when a member is added there. A gap beyond the desired size is left until the pods
+/// above it are deleted.
 pub(super) fn clean_up(cluster: &Cluster<'_>) -> Step {
     if let Some(keep) = recover::keep_leftovers(cluster) {
         return Step::Act(keep);
@@ -135,7 +138,7 @@ pub(super) fn clean_up(cluster: &Cluster<'_>) -> Step {
             }
     });
     match stale {
-        // Whoever has the data from now on may be switched off by somebody who knows of nothing, or have begun anew.
+        // Keep the volume: the external members that now hold the data may be shut down or reinitialized at any time.
         Some((ordinal, claim))
             if !cluster.others.is_empty() && claim.bound && claim.kept.is_none() =>
         {

@@ -1,9 +1,8 @@
-//! Room in the members' databases.
+//! Plans defragmentation, and disarms the `NOSPACE` alarm once the databases fit their quota again.
 //!
-//! Owns: who is defragmented next, and when etcd may take writes again after it had run out of room.
-//! Always holds: one member at a time, the leader last and after handing over, and only while every other one is
-//! healthy, ready and close to the leader: a member answers nobody while its database is written anew. History is
-//! never compacted here: it may be somebody's.
+//! Invariants: a member serves no requests while it is defragmented, so members go one at a time, and only while all
+//! others are healthy, ready and caught up. The leader goes last, after a leadership transfer. History is never
+//! compacted here, because clients may need it.
 
 use jiff::Timestamp;
 
@@ -17,27 +16,29 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// What is freed in a database is used again, so writing it anew pays only where that is much of it.
+/// The minimum free space in a database that justifies defragmentation. etcd reuses free pages, so small gains do not
+/// pay off.
 const WORTH_BYTES: i64 = 100 << 20;
 const WORTH_PERCENT: i64 = 45;
-/// Near the quota, etcd counts what is free as used: then less is worth it, from this much of the quota on.
+/// From this percentage of the quota on, less free space justifies defragmentation, because etcd counts free pages
+/// against the quota.
 const NEAR_PERCENT: i64 = 80;
 const WORTH_PERCENT_NEAR: i64 = 10;
-/// Writes go on once every database is smaller than this much of the quota.
+/// The `NOSPACE` alarm is disarmed once every database is below this percentage of the quota.
 const FITS_PERCENT: i64 = 95;
 
-/// Takes an alarm back that has no cause any more, or has the next member write its database anew.
+/// Disarms a stale `NOSPACE` alarm, or defragments the next member.
 pub(super) fn reclaim(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.others.is_empty() {
-        // Their quotas are not known, and their disks are somebody else's.
+        // The operator neither knows the quotas of external members nor manages their disks.
         return Step::Settled;
     }
     let mut pods = observed.pods.values();
     let restarts_wait =
         observed.release_waits.is_some() || maintenance::is_closed(desired, observed, now);
     if !restarts_wait && pods.any(|pod| rollout::is_outdated(desired, pod)) {
-        // The members come to have another quota, maybe.
+        // The pending rollout may change the quota.
         return Step::Settled;
     }
     if let Some(id) = outdated_alarm(cluster) {
@@ -56,9 +57,9 @@ pub(super) fn reclaim(cluster: &Cluster<'_>, now: Timestamp) -> Step {
         return Step::Wait(waiting);
     }
     let busy = || match observed {
-        // Where nothing can be written, nobody is held up by a member that begins early.
+        // While an alarm blocks writes, defragmenting before the compaction ends delays no client.
         _ if observed.is_compacting && !has_alarm(observed) => Some("the compaction is done"),
-        _ if observed.is_backed_up => Some("no backup is being read"),
+        _ if observed.is_backed_up => Some("no backup is in progress"),
         _ => None,
     };
     let why = rollout::unfit(cluster).or_else(|| busy().map(str::to_owned));
@@ -71,7 +72,7 @@ pub(super) fn reclaim(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     Step::Act(handover.flatten().unwrap_or(Action::Defragment { ordinal, id: member.id }))
 }
 
-/// Soon etcd would take no writes, or takes none already: that waits for no window.
+/// Whether etcd rejects writes for lack of space, or soon will. Defragmentation then ignores the maintenance window.
 fn is_near_its_quota(cluster: &Cluster<'_>, member: &Member) -> bool {
     let report = cluster.observed.report_of(member.id);
     let quota = cluster.desired.options.quota();
@@ -87,7 +88,7 @@ fn has_alarm(observed: &Observed) -> bool {
     reports.any(MemberReport::has_space_alarm)
 }
 
-/// The highest ordinal among those whom it pays for, as in a rollout; the leader last.
+/// Returns the next member worth defragmenting: highest ordinal first, as in a rollout, and the leader last.
 fn next<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
     let leader = cluster.observed.leader();
     let pays = |(ordinal, member): &(u32, &Member)| {
@@ -118,8 +119,8 @@ fn pays(cluster: &Cluster<'_>, ordinal: u32, report: &MemberReport) -> bool {
         && has_room(observed, ordinal, (size, in_use))
 }
 
-/// Whether a volume has room for both databases. What it does not say is not held against it. Where a cluster made room
-/// for this one, its data is there too: as much, as far as anybody knows.
+/// Whether the volume can hold both the old and the defragmented database. An unknown capacity counts as enough. Data
+/// kept by an in-place restore is assumed to be as large as the current database.
 fn has_room(observed: &Observed, ordinal: u32, (size, in_use): (i64, i64)) -> bool {
     let claim = observed.claims.get(&ordinal);
     let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);
@@ -128,7 +129,8 @@ fn has_room(observed: &Observed, ordinal: u32, (size, in_use): (i64, i64)) -> bo
     capacity.is_none_or(|capacity| i128::from(bytes) < capacity)
 }
 
-/// An alarm NOSPACE that stands although every database has room. Members that do not answer may have none.
+/// Returns the member ID of a `NOSPACE` alarm that is still raised although every database fits the quota. An
+/// unreachable member counts as full.
 fn outdated_alarm(cluster: &Cluster<'_>) -> Option<u64> {
     let (observed, quota) = (cluster.observed, cluster.desired.options.quota());
     let mut reports = observed.reports.values().flatten();

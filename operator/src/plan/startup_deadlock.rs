@@ -1,22 +1,22 @@
-//! Members that wait for each other to start, for ever.
+//! Breaks a deadlock between new members that wait for each other to start, by restarting one of them.
 //!
-//! Owns: who of them is started anew, so that the others go on.
-//! Always holds: only members that have never served, and only when several of them have run for a
-//! while without joining.
+//! A joining member asks every peer for its version, on a port that is open before the peer serves requests. etcd 3.5
+//! has no timeout for that request (`getVersion` in `cluster_util.go`; 3.6 waits seven seconds), so two members that
+//! ask each other never start. This can happen to initial members when a majority has formed the cluster without them.
 //!
-//! A member that joins a cluster asks every other one for its version on a port that is open before
-//! anybody answers there, and etcd 3.5 gives that question no deadline (`getVersion` in its
-//! `cluster_util.go`; 3.6 waits for seven seconds). Two that ask each other never start; the first
-//! members of a cluster can, when a majority has formed it without them.
+//! Invariants: only a member that has never served is restarted, and only when several have run for a while without
+//! joining.
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Action, Cluster, Restart, replace};
 
-/// Longer than a member without data takes to start once all names are known.
+/// New members that have not joined after this time are deadlocked. Longer than an empty member takes to start once all
+/// DNS names resolve.
 const PATIENCE: SignedDuration = SignedDuration::from_secs(3);
 
-/// A new pod for the last of several; the connection of whoever waited for it breaks.
+/// Restarts the deadlocked member with the highest ordinal, which breaks the connections that the others are blocked
+/// on.
 pub(super) fn end(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let observed = cluster.observed;
     let starting = cluster.members.iter().filter_map(|(ordinal, member)| {

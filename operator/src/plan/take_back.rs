@@ -1,10 +1,8 @@
-//! Back to what a cluster had, where the backup in its place does not start.
+//! Aborts an in-place restore whose first member does not start, and returns to the cluster's previous data.
 //!
-//! Owns: when a restore in place is taken back, and how its first member makes room again.
-//! Always holds: only on the user's word, and only while Kubernetes itself says that this member does not run. Nobody
-//! starts as before until its pod is gone and the status has said so: caches that are behind may not show yet a pod
-//! that was just made.
-//! Deliberately does not know: how the cluster goes on; it is one whose members are away.
+//! Invariants: a restore is aborted only at the user's request, and only while Kubernetes reports that the first member
+//! is not running. The previous members start only after its pod is gone and the status records the abort, because a
+//! stale cache may not show a pod that was just created.
 
 use super::{Plan, recover, restore};
 use crate::{
@@ -14,11 +12,12 @@ use crate::{
     validate::Desired,
 };
 
-/// What is told meanwhile.
+/// The status message while a restore is being aborted. `legacy::is_reverting` matches this text when the CRD lacks
+/// `status.restore`.
 const TAKEN_BACK: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
 
-/// The next step back. None while the restore goes on.
+/// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     if !is_reverting(desired, observed) {
         return None;
@@ -44,7 +43,7 @@ fn is_stopping(observed: &Observed) -> bool {
     replicas == 0 && observed.pods.values().all(|pod| pod.terminating)
 }
 
-/// Whether the first member has not come to run with the data of the backup.
+/// Whether the first member fails to start on the restored data.
 pub(super) fn does_not_start(observed: &Observed) -> bool {
     match observed.pods.get(&0) {
         Some(pod) => pod.trouble.is_some() && !pod.joined && !pod.ready,
@@ -52,7 +51,7 @@ pub(super) fn does_not_start(observed: &Observed) -> bool {
     }
 }
 
-/// The word is gone, or names another backup.
+/// Whether the restore annotation was removed or names another backup.
 fn is_wanted(observed: &Observed) -> bool {
     let Some(view) = &observed.restore else {
         return true;

@@ -1,9 +1,7 @@
-//! A cluster that goes on with the volumes of an earlier one of its name.
+//! Adopts the PVCs of an earlier cluster with the same name, one at a time.
 //!
-//! Owns: taking the volumes over, one after the other.
-//! Always holds: nothing starts before all are taken over. From then on it is a cluster whose operator was away: who its
-//! members are stands on their claims until its status has it. A volume belongs to one cluster at a time, so the word of its
-//! user counts once.
+//! Invariants: no member starts before all PVCs are adopted. The membership is then read from the PVCs until the status
+//! records it. A PVC belongs to one cluster at a time, so the user's approval applies only once.
 
 use super::{Plan, Restoring, Waiting};
 use crate::{
@@ -12,7 +10,7 @@ use crate::{
     version::{EtcdVersion, Running},
 };
 
-/// The next volume, or what is in the way; None where there is nothing to take over.
+/// Plans the adoption of the next PVC, or reports what blocks it. Returns `None` if there is nothing to adopt.
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let (ordinal, next) = observed.left.first_key_value()?;
     let name = desired.identity.name.clone();
@@ -21,7 +19,10 @@ pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
         return Some(wait(why));
     }
     let step = Restoring::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
-    Some(Plan { restoring: Some(step), ..wait("one is taken over after the other".to_owned()) })
+    Some(Plan {
+        restoring: Some(step),
+        ..wait("the PVCs are being adopted one at a time".to_owned())
+    })
 }
 
 fn in_the_way(desired: &Desired, observed: &Observed) -> Option<String> {
@@ -30,7 +31,7 @@ fn in_the_way(desired: &Desired, observed: &Observed) -> Option<String> {
     if let Some((ordinal, _)) = is_going {
         let claim = identity.claim(*ordinal);
         return Some(format!(
-            "{claim} is about to be deleted with the cluster that it was made for"
+            "{claim} is about to be deleted with the cluster that it was created for"
         ));
     }
     for (ordinal, claim) in &observed.left {
@@ -38,16 +39,19 @@ fn in_the_way(desired: &Desired, observed: &Observed) -> Option<String> {
         match &claim.data_of {
             None => {
                 return Some(format!(
-                    "an earlier release made {name}, and it does not say whose data it has: {ANEW}"
+                    "{name} was created by an earlier operator release and does not record \
+                     which member's data it holds: {ANEW}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "{name} is a copy, and copies of different times do not belong together: {ANEW}"
+                    "{name} is a copy of the original PVC, and copies taken at different times \
+                     may be inconsistent: {ANEW}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
-                let why = "their members reach each other over TLS: set spec.tls as it was";
+                let why = "the earlier cluster's members used peer TLS: set spec.tls as it was in \
+                     that cluster";
                 return Some(why.to_owned());
             }
             Some(_) => {}
@@ -56,10 +60,12 @@ fn in_the_way(desired: &Desired, observed: &Observed) -> Option<String> {
     other_version(desired, observed)
 }
 
-/// What helps where volumes cannot be taken over.
-const ANEW: &str = "begin an EtcdCluster of another name with its data (spec.bootstrap.restore: the claim as the store, and member/snap/db below its folder as the file)";
+/// The advice for the user when volumes cannot be adopted.
+const ANEW: &str = "restore its data into an EtcdCluster with another name (in spec.bootstrap.restore, use the \
+     PVC as the store and member/snap/db under its data directory as the file)";
 
-/// Members go on with what they ran, or with what they may be upgraded to from there.
+/// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
+/// it.
 fn other_version(desired: &Desired, observed: &Observed) -> Option<String> {
     let data = observed.left.values().filter_map(|it| it.data_of.as_ref());
     let versions: Vec<EtcdVersion> = data.filter_map(|it| it.version.parse().ok()).collect();
@@ -67,5 +73,5 @@ fn other_version(desired: &Desired, observed: &Observed) -> Option<String> {
     let running = Running { latest, earliest: versions.into_iter().min()? };
     let wanted = desired.version;
     let is_refused = running.goes_behind(wanted) || running.may_become(wanted).is_err();
-    is_refused.then(|| format!("their members ran etcd {latest}: set spec.version to that first"))
+    is_refused.then(|| format!("the earlier cluster's members ran etcd {latest}: set spec.version to that version first"))
 }

@@ -1,8 +1,6 @@
-//! What a cluster needs beside what its members do.
+//! Side tasks that a plan can contain besides its one membership action, such as backups and restore drills.
 //!
-//! Owns: every kind of task, and the words for it.
-//! Always holds: no task waits for another. One that deletes names the very object, by UID.
-//! Deliberately does not know: when one is due, and how it is done.
+//! Invariants: tasks do not depend on each other. A task that deletes an object identifies it by UID.
 
 use std::fmt;
 
@@ -10,35 +8,35 @@ use jiff::Timestamp;
 
 use crate::{api::DrillStatus, desired::RestoreSource};
 
-/// Something to do beside the one [`Action`](super::Action).
+/// A side task that is executed independently of the plan's single [`Action`](super::Action).
 #[derive(Clone, Debug, PartialEq)]
 pub enum Task {
-    /// Have the cluster backed up.
+    /// Create an EtcdBackup of the cluster.
     BackUp {
         /// Name of the EtcdBackup.
         name: String,
-        /// What it is for.
+        /// The reason for the backup.
         why: BackupReason,
     },
-    /// Have a pod store every write.
+    /// Create the log archiver pod, which streams every write to the backup store.
     Follow {
-        /// Its name.
+        /// The name of the pod.
         pod: String,
     },
-    /// Delete that pod: nobody wants it any more, or another one takes its place.
+    /// Delete a log archiver pod that is no longer needed or is being replaced.
     EndFollower {
-        /// Its name.
+        /// The name of the pod.
         pod: String,
-        /// Its UID.
+        /// The UID of the pod.
         uid: String,
-        /// Whether nobody is left to say that it has ended.
+        /// Whether the pod's kubelet is gone and cannot confirm its termination.
         is_lost: bool,
     },
-    /// Delete a pod that fetches a backup which nobody wants restored any more.
+    /// Delete the restore pod of a restore that is no longer requested.
     StopRestore {
-        /// Its name.
+        /// The name of the pod.
         pod: String,
-        /// Its UID.
+        /// The UID of the pod.
         uid: String,
     },
     /// Mark the restored data on the first member's PVC as unusable: it is damaged, or left by a withdrawn `@latest` restore.
@@ -46,50 +44,50 @@ pub enum Task {
         /// UID of the PVC.
         claim: String,
     },
-    /// Make a cluster of one member from a backup, to prove that it can be restored.
+    /// Start a restore drill: create a one-member cluster from a backup, to verify that the backup can be restored.
     BeginDrill {
-        /// Name of that cluster.
+        /// The name of the drill's EtcdCluster.
         cluster: String,
         /// Name of the EtcdBackup.
         backup: String,
-        /// What the status says of drills from then on.
+        /// The new value of `status.backup.drill`.
         status: DrillStatus,
     },
-    /// Have the status say how a drill goes.
+    /// Write the progress of a restore drill to the status.
     RecordDrill(DrillStatus),
-    /// Delete the cluster that was made for a drill.
+    /// Delete the EtcdCluster that was created for a restore drill.
     EndDrill {
-        /// Its name.
+        /// The name of the drill's EtcdCluster.
         cluster: String,
-        /// Its UID.
+        /// The UID of the drill's EtcdCluster.
         uid: String,
     },
-    /// Find out whether this cluster, made for a drill, has all that was backed up.
+    /// Check that the keys of this drill cluster match those of the named EtcdBackup.
     CompareWithBackup(String),
     /// Annotate a member's pod, so that the kubelet refreshes its configuration file now.
     RefreshConfig {
-        /// Its name.
+        /// The name of the pod.
         pod: String,
-        /// Its UID.
+        /// The UID of the pod.
         uid: String,
     },
 }
 
-/// What a backup is for.
+/// The reason why the operator creates a backup.
 #[derive(Clone, Debug, PartialEq)]
 pub enum BackupReason {
-    /// This time of the schedule.
+    /// The backup schedule was due at this time.
     Schedule(Timestamp),
-    /// The log goes on from it. The follower that could not go on was started at this time.
+    /// The log archiver needs a new base backup. Holds the start time of the archiver that could not continue.
     Log(Timestamp),
-    /// Members go to another minor release of etcd once it is complete.
+    /// The backup precedes a change of etcd's minor version.
     Upgrade,
-    /// Another backup is restored in place of the cluster once it is complete.
+    /// The backup precedes an in-place restore from this source.
     Restore(Box<RestoreSource>),
 }
 
 impl Task {
-    /// Whether it prepares a change of the cluster, or takes one back.
+    /// Whether the task prepares, applies or reverts a change to the members.
     pub(super) fn is_for_members(&self) -> bool {
         match self {
             Self::StopRestore { .. } | Self::RefreshConfig { .. } => true,
@@ -105,12 +103,14 @@ impl fmt::Display for Task {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::BackUp { name, why } => write!(f, "create EtcdBackup {name}: {why}"),
-            Self::Follow { pod } => write!(f, "create pod {pod}: it stores every write"),
+            Self::Follow { pod } => {
+                write!(f, "create pod {pod} to archive writes for continuous backup")
+            }
             Self::EndFollower { pod, .. } => {
-                write!(f, "delete pod {pod}: it is not the one that is to store every write")
+                write!(f, "delete pod {pod}: this log archiver is outdated or no longer needed")
             }
             Self::StopRestore { pod, .. } => {
-                write!(f, "delete pod {pod}: no backup is to be restored any more")
+                write!(f, "delete pod {pod}: the restore is no longer requested")
             }
             Self::BeginDrill { cluster, backup, .. } => {
                 write!(
@@ -126,7 +126,7 @@ impl fmt::Display for Task {
             ),
             Self::RecordDrill(_) => f.write_str("update status.backup.drill"),
             Self::EndDrill { cluster, .. } => {
-                write!(f, "delete EtcdCluster {cluster}: its drill is over")
+                write!(f, "delete EtcdCluster {cluster}: its restore drill has finished")
             }
             Self::CompareWithBackup(backup) => {
                 write!(f, "compare the keys with those of EtcdBackup {backup}")
@@ -138,11 +138,13 @@ impl fmt::Display for Task {
 impl fmt::Display for BackupReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Schedule(time) => write!(f, "the schedule asks for one of {time}"),
-            Self::Log(_) => f.write_str("whoever stores every write goes on from it"),
-            Self::Upgrade => f.write_str("members go to another minor release of etcd after it"),
+            Self::Schedule(time) => write!(f, "it is scheduled for {time}"),
+            Self::Log(_) => f.write_str("continuous backup needs a new base backup"),
+            Self::Upgrade => {
+                f.write_str("a backup is required before etcd's minor version changes")
+            }
             Self::Restore(source) => {
-                write!(f, "{} is restored in place of the cluster after it", source.backup)
+                write!(f, "a backup is required before the in-place restore of {}", source.backup)
             }
         }
     }

@@ -1,9 +1,7 @@
-//! Volumes that grow with the spec.
+//! Plans PVC expansion, and reports storage changes that cannot be applied.
 //!
-//! Owns: when a claim is asked to be larger, and which size volumes have by now.
-//! Always holds: no pod is touched. Growing a volume harms nobody, so it does not wait for anybody to
-//! be healthy: a member whose disk is full needs nothing more than this.
-//! Deliberately does not know: whether a class allows it; the API server does.
+//! Expansion touches no pod and does not wait for healthy members, because a member with a full disk may need it to
+//! recover. The API server decides whether the StorageClass allows it.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
@@ -15,13 +13,13 @@ use crate::{
     validate::Desired,
 };
 
-/// What is to be done about sizes, when nothing more urgent is.
+/// Returns the action that resizes the next PVC to the size in the spec.
 pub(super) fn grow(desired: &Desired, observed: &Observed) -> Option<Action> {
     let wanted = &desired.storage_size;
-    // What is not bound yet cannot grow yet.
+    // An unbound PVC cannot be expanded yet.
     let differs = |claim: &ClaimView| {
         let larger = claim.requested.as_ref().is_some_and(|size| quantity::less(size, wanted));
-        // A request that storage could not meet may be lowered, to more than the volume has.
+        // A request that the storage could not satisfy may be lowered, as long as it stays above the current capacity.
         let asked_too_much =
             claim.requested.as_ref().is_some_and(|size| quantity::less(wanted, size));
         let has_less = claim.capacity.as_ref().is_some_and(|size| quantity::less(size, wanted));
@@ -36,26 +34,27 @@ pub(super) fn grow(desired: &Desired, observed: &Observed) -> Option<Action> {
     })
 }
 
-/// Whether volumes are still to become as large as is wanted.
+/// Whether any bound volume is still smaller than the size in the spec.
 pub(crate) fn are_growing(desired: &Desired, observed: &Observed) -> bool {
     let is_small = |size: &Quantity| quantity::less(size, &desired.storage_size);
     let mut claims = observed.claims.values().filter(|claim| claim.bound);
     claims.any(|claim| claim.capacity.as_ref().is_some_and(is_small))
 }
 
-/// What the spec asks of volumes and they cannot do. The API server lets it through: see [`crate::api`].
+/// Reports a spec that changes the StorageClass or shrinks the volumes. The API server accepts such a spec: see
+/// [`crate::api`].
 pub(super) fn refused(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let wanted = desired.storage_class.as_ref();
     let mut classes = observed.claims.values().filter_map(|claim| claim.class.as_ref());
     if let Some((wanted, has)) = wanted.zip(classes.find(|has| Some(*has) != wanted)) {
         return Some(Waiting::StorageClassRefused { wanted: wanted.clone(), has: has.clone() });
     }
-    // Claims that were enlarged from outside are no fault of a spec that was never lowered.
+    // PVCs that were expanded by hand are not an error if the size in the spec was never lowered.
     let earlier = desired.claims.annotations.get(LARGEST_SPEC_SIZE).cloned().map(Quantity);
     if earlier.is_some_and(|earlier| !quantity::less(&desired.storage_size, &earlier)) {
         return None;
     }
-    // A disk that somebody has given may be larger than was asked for.
+    // A pre-provisioned volume may be larger than requested.
     let sizes = observed.claims.values().filter_map(|claim| {
         let (has, asked) = (claim.capacity.as_ref(), claim.requested.as_ref());
         let both = has.zip(asked);
@@ -70,7 +69,7 @@ pub(super) fn refused(desired: &Desired, observed: &Observed) -> Option<Waiting>
     })
 }
 
-/// The largest size that a volume has; the one that was reported last when there is none.
+/// Returns the largest size that any PVC requests, or the size in the status if there are no PVCs.
 pub(crate) fn largest_volume(observed: &Observed) -> Option<Quantity> {
     let claims = observed.claims.values();
     let requested = largest(claims.filter_map(|claim| claim.requested.as_ref()));

@@ -1,8 +1,7 @@
-//! Every "not now", as data.
+//! The reasons why the planner waits. Each becomes a status condition and a log line.
 //!
-//! Owns: the reasons for which the planner waits; each becomes the condition and the log line.
-//! Always holds: a reason is stable, a message says what is waited for and what helps. All that is told of one is in its
-//! arm of `told`.
+//! Invariants: a condition reason never changes. A message says what the operator waits for and what the user can do.
+//! Both are defined in the variant's arm of `Waiting::describe`.
 
 use std::fmt;
 
@@ -17,103 +16,102 @@ use crate::{
     version::{EtcdVersion, PathRefused},
 };
 
-/// What is told of a restore, before its trouble in brackets.
+/// The message for a restore that is proceeding normally. Any details follow in parentheses.
 const RESTORED: &str = "the backup is being restored";
-/// The same where that is more than the usual course.
+/// The message for a restore that has a problem. `legacy::restore_failure` matches this text.
 const NOT_RESTORED: &str = "the backup is not restored yet";
 
-/// What stands in the way.
-#[expect(missing_docs, reason = "the messages in `told` say what most fields are")]
+/// The reason why the planner cannot make progress right now.
+#[expect(missing_docs, reason = "the messages in `describe` explain most fields")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// The volumes of the first members are being seeded, or those members are starting.
+    /// The volumes of the initial members are being seeded, or those members are starting.
     FirstMembers { answering: usize, wanted: u32, trouble: Option<String> },
-    /// The data of a backup is on its way to the first member. It is a fault where that is more than the usual course.
+    /// A backup is being restored onto the first member's volume. `fault` is set if the restore has a problem.
     Restoring { trouble: Option<String>, fault: bool },
-    /// The user wants a backup in place of what the cluster has, and that cannot be yet. It is a fault where he has to do
-    /// something.
+    /// A requested in-place restore cannot start yet. `fault` is set if the user has to act.
     RestorePending { why: String, fault: bool },
-    /// No majority answers. There is advice once it has lasted.
+    /// No majority of members responds. `advice` is set once the outage has lasted for a while.
     MembershipUnknown { why: String, trouble: Option<String>, advice: Option<String> },
-    /// No majority will ever answer again.
+    /// Quorum is permanently lost.
     QuorumLost { loss: Loss, advice: String },
-    /// The cluster is being started anew from one survivor.
+    /// The cluster is being rebuilt from one surviving member.
     Recovering { member: String, trouble: Option<String> },
     /// A learner's pod is starting.
     LearnerStarting { member: String, trouble: Option<String> },
-    /// A learner lacks entries of the log.
+    /// A learner has not caught up with the leader's log.
     LearnerBehind { member: String, entries: u64 },
-    /// The gate refused.
+    /// The safety gate rejected a step because it would endanger quorum.
     QuorumAtRisk { step: String, refusal: Refusal },
-    /// What is left of an earlier member, a pod or a volume, must go first.
+    /// The pod or volume of a removed member must be deleted first.
     Leftovers { member: String, what: &'static str },
-    /// A member's volume goes with its pod, so the pod is left alone.
+    /// A member's PVC was deleted. Deleting the pod would destroy the data, so the pod is left alone.
     VolumeGoing { member: String },
-    /// At the wanted size, but one does not answer.
+    /// The cluster has the desired size, but a voter is unhealthy.
     VoterUnhealthy { member: String, why: String },
-    /// A member is stopped on demand. Nobody joins or leaves meanwhile: its volume would go with it.
+    /// A member is fenced (stopped by annotation). Scaling waits, because removing the member would delete its volume.
     Fenced { member: String, is_resized: bool },
-    /// A member that is to be stopped goes on.
+    /// The user asked to fence (stop) a member, but it is kept running.
     NotFenced { member: String, why: String },
-    /// Members are restarted one by one, and the next is not due yet.
+    /// A rolling restart is waiting to restart the next member.
     Rollout {
-        /// From which version to which, if that is what changes.
+        /// The current and desired etcd versions, if they differ.
         change: Option<(String, String)>,
         done: usize,
         total: usize,
         next: String,
-        /// Whether the user has asked for it, and nothing is outdated.
+        /// Whether the user requested this restart by annotation.
         asked: bool,
         why: String,
     },
-    /// Healthy members are to be left alone until a window opens, or the user approves.
+    /// Disruptive work waits for a maintenance window or for the user's approval.
     OutsideWindow {
         what: String,
         opens: Option<Timestamp>,
         word: String,
-        /// An approval that is no time.
+        /// The value of an approval annotation that is not a valid timestamp.
         unread: Option<String>,
-        /// Whether the spec asks for it.
+        /// Whether the pending work comes from a spec edit.
         is_edited: bool,
     },
-    /// A member's database is to be written anew, and it is not its time yet.
+    /// A member needs defragmentation, but a precondition is not met yet.
     Defragmentation { member: String, why: String },
-    /// The version in the spec is one that etcd cannot go to.
+    /// etcd cannot be upgraded or downgraded to `spec.version`.
     VersionRefused(PathRefused),
-    /// Something else in the spec cannot be followed.
+    /// The spec is invalid for a reason that has no variant of its own.
     SpecRefused { why: String },
-    /// Volumes are larger than wanted.
+    /// The spec asks for smaller volumes, but volumes cannot shrink.
     VolumeShrinkRefused { wanted: String, has: String },
-    /// Volumes are of another StorageClass.
+    /// The spec names another StorageClass than the existing volumes have.
     StorageClassRefused { wanted: String, has: String },
-    /// A newer release of the operator makes the pods of this cluster.
+    /// A newer operator release rendered this cluster's pod template.
     NewerOperator,
-    /// Pods are stopping for size 0.
+    /// Pods are stopping because `spec.size` is 0.
     Stopping,
-    /// A member here has an address that this operator did not give it.
+    /// A managed member has a peer URL that this operator did not assign.
     ForeignMember { peer_urls: Vec<String> },
-    /// The cluster that is to be joined cannot be.
+    /// The existing cluster in `spec.bootstrap.join` cannot be joined.
     JoinRefused { endpoints: String, why: String },
-    /// It can, and is from now on.
+    /// The operator is starting to join an existing cluster.
     Joining { cluster: u64, others: String },
-    /// It was joined, and those who were there before have not left.
+    /// The managed members have joined an existing cluster, whose external members have not been removed yet.
     OthersStay {
         others: String,
         word: String,
-        /// Whether a member here has a vote.
+        /// Whether a managed member is a voter.
         votes: bool,
-        /// Whether the others could go on without those here.
+        /// Whether the external members would keep quorum without the managed ones.
         alone: bool,
     },
-    /// Somebody has added members that he runs himself.
+    /// The cluster has external members that were added outside the operator.
     OtherMembers { others: String, word: String },
-    /// All members here are to leave, and too few would stay.
+    /// `spec.size` is 0, but removing all managed members would leave too few external ones.
     OthersTooFew { others: usize, ours: usize },
     /// The pods belong to another etcd cluster than the one in the status.
     OtherCluster { expected: String, found: String },
-    /// An object that the cluster needs is there already, and belongs to somebody else.
+    /// An object that the cluster needs already exists and has another owner.
     NotOurs(Stranger),
-    /// Volumes of an earlier cluster of this name are there, and maybe of others before it.
+    /// Volumes of one or more earlier clusters with this name exist, and the user must choose whether to use them.
     EarlierCluster {
         name: String,
         namespace: String,
@@ -121,63 +119,63 @@ pub enum Waiting {
         others: Vec<EarlierCluster>,
         size: u32,
     },
-    /// They are to be this one's, and are not yet.
+    /// The user chose to adopt the volumes of an earlier cluster, and the adoption is not complete.
     VolumesNotTaken { name: String, why: String },
-    /// Authentication is on, and the operator has no login.
+    /// etcd authentication is enabled, and the operator has no credentials.
     LoginRequired,
-    /// Kubernetes does not take what the spec asks for.
+    /// The API server rejected a write that the spec requires.
     KubernetesRefuses { what: String, why: String },
 }
 
-/// What kind of wait it is.
+/// The category of a wait, which decides how it is reported in the conditions.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// A step of the normal course.
+    /// A normal step of an operation.
     Step,
-    /// The same, and it ends once a member has its pod.
+    /// A normal step that ends once a member's pod is running.
     Start,
-    /// A fault that may end once a member has its pod.
+    /// A fault that may end once a member's pod is running.
     Sick,
-    /// Something needs attention.
+    /// A fault that needs the user's attention.
     Fault,
-    /// All is well, and what is left to do has its time.
+    /// The cluster is healthy, and the remaining work waits for a maintenance window.
     Scheduled,
-    /// Only the spec asks for what cannot be, and the cluster stays as it is.
+    /// The spec cannot be applied, and the cluster stays unchanged.
     Refused,
 }
 
 impl Waiting {
-    /// A stable word for conditions and metrics.
+    /// Returns the stable reason used in conditions and metrics.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         self.told(|_| ()).0
     }
 
-    /// Whether this is a fault to be reported as such, not a step of the normal course.
+    /// Whether this wait is reported as a fault rather than as a normal step.
     #[must_use]
     pub fn is_fault(&self) -> bool {
         matches!(self.told(|_| ()).1, Kind::Sick | Kind::Fault | Kind::Refused)
     }
 
-    /// Whether only the spec asks for what cannot be, and the cluster stays as it is.
+    /// Whether the spec cannot be applied, so that the cluster stays unchanged until the user acts.
     #[must_use]
     pub fn is_for_good(&self) -> bool {
         self.told(|_| ()).1 == Kind::Refused
     }
 
-    /// Whether all is well, and what is left to do has its time.
+    /// Whether the remaining work only waits for a maintenance window.
     #[must_use]
     pub fn is_scheduled(&self) -> bool {
         self.told(|_| ()).1 == Kind::Scheduled
     }
 
-    /// Whether it ends once a member has its pod.
+    /// Whether this wait may end once a member's pod is running.
     pub(crate) fn is_for_a_pod(&self) -> bool {
         matches!(self.told(|_| ()).1, Kind::Start | Kind::Sick)
     }
 
-    /// All that is told of each: its stable word, what kind of wait it is, and what `write` makes of its message. Most who
-    /// ask want no message.
+    /// Returns the condition reason, the category, and the result of calling `write` on the message. The callback
+    /// avoids formatting for callers that need no message.
     #[expect(clippy::too_many_lines, reason = "one arm for each reason")]
     fn told<T>(&self, write: impl FnOnce(fmt::Arguments<'_>) -> T) -> (&'static str, Kind, T) {
         macro_rules! words {
@@ -188,7 +186,10 @@ impl Waiting {
             Self::FirstMembers { answering, wanted, trouble } => (
                 "FirstMembersStarting",
                 Kind::Start,
-                words!("{answering} of the first {wanted} members answer{}", because(trouble)),
+                words!(
+                    "{answering} of {wanted} initial members are responding{}",
+                    because(trouble)
+                ),
             ),
             Self::Restoring { trouble, fault } => {
                 let what = if *fault { NOT_RESTORED } else { RESTORED };
@@ -197,19 +198,20 @@ impl Waiting {
             Self::RestorePending { why, fault } => (
                 "RestorePending",
                 fault_if(fault),
-                words!("the cluster goes on as it is, and is not restored yet: {why}"),
+                words!("the restore has not started yet, and the cluster is unchanged: {why}"),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
                 "MembershipUnknown",
                 Kind::Fault,
                 words!(
-                    "no majority of members answers, so nothing is changed until one does: {why}{}{}",
+                    "no majority of members is responding, so the operator makes no changes \
+                     until quorum returns: {why}{}{}",
                     because(trouble),
                     advice.as_ref().map_or_else(String::new, |advice| format!("; {advice}"))
                 ),
             ),
             Self::QuorumLost { loss, advice } => {
-                ("QuorumLost", Kind::Fault, words!("quorum is lost for good: {loss}; {advice}"))
+                ("QuorumLost", Kind::Fault, words!("quorum is permanently lost: {loss}; {advice}"))
             }
             Self::Recovering { member, trouble } => (
                 "Recovering",
@@ -236,33 +238,36 @@ impl Waiting {
             Self::Leftovers { member, what } => (
                 "WaitingForCleanup",
                 Kind::Step,
-                words!("the {what} of an earlier {member} is still being deleted"),
+                words!("the {what} of the previous {member} is still being deleted"),
             ),
             Self::VolumeGoing { member } => (
                 "VolumeClaimTerminating",
                 Kind::Fault,
                 words!(
-                    "the volume claim of {member} was deleted, and its data goes with its pod: do not delete the pod; another member is added first, then this one is replaced"
+                    "the PVC of {member} was deleted: do not delete the pod, or its data will \
+                     be lost; the operator adds another member first, then replaces this one"
                 ),
             ),
             Self::VoterUnhealthy { member, why } => {
                 ("MemberUnhealthy", Kind::Sick, words!("member {member} is not healthy: {why}"))
             }
             Self::Rollout { next, asked: true, why, .. } => {
-                let message = words!("restarting {next} as its annotation asks for, once {why}");
+                let message =
+                    words!("{next} will be restarted, as requested by its annotation, once {why}");
                 ("RollingOut", Kind::Step, message)
             }
             Self::OutsideWindow { what, opens, word, unread, .. } => (
                 "OutsideWindow",
                 Kind::Scheduled,
                 words!(
-                    "{what} waits for {}; to have it done now: {word}{}",
+                    "{what} is waiting for {}; to run it now: {word}{}",
                     match opens {
                         Some(opens) => format!("the maintenance window that opens at {opens}"),
                         None => "your approval, since no maintenance window will open".to_owned(),
                     },
                     match unread {
-                        Some(word) => format!(" (the one of now has {word:?}, which is no time)"),
+                        Some(word) =>
+                            format!(" (the current approval {word:?} is not a valid timestamp)"),
                         None => String::new(),
                     }
                 ),
@@ -275,7 +280,7 @@ impl Waiting {
             Self::Defragmentation { member, why } => (
                 "DefragmentationPending",
                 Kind::Step,
-                words!("the database of {member} is defragmented once {why}"),
+                words!("{member} will be defragmented once {why}"),
             ),
             Self::VersionRefused(refused) => (refused.reason(), Kind::Refused, words!("{refused}")),
             Self::SpecRefused { why } => ("InvalidSpec", Kind::Refused, words!("{why}")),
@@ -283,34 +288,43 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Kind::Refused,
                 words!(
-                    "volumes do not shrink: they have {has} and {wanted} is wanted; set spec.storage.size to {has} or more"
+                    "volumes cannot shrink from {has} to {wanted}; set spec.storage.size to \
+                     {has} or more"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Kind::Refused,
                 words!(
-                    "volumes do not move between StorageClasses: they have {has} and {wanted} is wanted; set spec.storage.storageClassName to {has}"
+                    "the StorageClass of existing volumes cannot change from {has} to {wanted}; \
+                     set spec.storage.storageClassName to {has}"
                 ),
             ),
             Self::Fenced { member, is_resized } => {
-                let size =
-                    if *is_resized { ", and the cluster keeps its size meanwhile" } else { "" };
+                let size = if *is_resized {
+                    ", and the cluster is not scaled in the meantime"
+                } else {
+                    ""
+                };
                 let message = words!(
-                    "{member} is stopped, since the annotation {FENCED} names it{size}; take it out there to start it again"
+                    "{member} is stopped because the annotation {FENCED} lists it{size}; remove \
+                     it from the annotation to start it again"
                 );
                 ("Fenced", Kind::Fault, message)
             }
             Self::NotFenced { member, why } => (
                 "FencingRefused",
                 Kind::Refused,
-                words!("{member} is not stopped, although the annotation {FENCED} names it: {why}"),
+                words!("{member} is not stopped, although the annotation {FENCED} lists it: {why}"),
             ),
             Self::NewerOperator => (
                 "ManagedByNewerOperator",
                 Kind::Step,
                 words!(
-                    "the pods of this cluster were rendered by a newer release of the operator: this one looks after the members and leaves the pod template as it is; stop the older operator, or remove the annotation etcd.etcd.io/rendering from the StatefulSet to go back to it"
+                    "a newer operator release rendered this cluster's pods, so this release \
+                     manages the members but leaves the pod template unchanged; stop the older \
+                     operator, or remove the annotation etcd.etcd.io/rendering from the \
+                     StatefulSet to roll back to it"
                 ),
             ),
             Self::Stopping => {
@@ -320,60 +334,79 @@ impl Waiting {
                 "ForeignMember",
                 Kind::Fault,
                 words!(
-                    "a member that runs here has peer URLs that this operator did not give it, {peer_urls:?}, or two have the same: remove it with `etcdctl member remove`, and it is added anew"
+                    "a managed member has peer URLs that are duplicated or that this operator \
+                     did not assign ({peer_urls:?}): remove it with `etcdctl member remove`, and \
+                     the operator adds it again"
                 ),
             ),
             Self::JoinRefused { endpoints, why } => (
                 "JoinRefused",
                 Kind::Fault,
-                words!(
-                    "the cluster at {endpoints} is not joined yet, and nothing is changed there: {why}"
-                ),
+                words!("cannot join the cluster at {endpoints} yet, and has not changed it: {why}"),
             ),
-            Self::Joining { cluster, others } => {
-                ("Joining", Kind::Step, words!("joins cluster {cluster:x} of {others}"))
-            }
+            Self::Joining { cluster, others } => (
+                "Joining",
+                Kind::Step,
+                words!("joining cluster {cluster:x} with the members {others}"),
+            ),
             Self::OthersStay { others, word, votes: true, alone } => (
                 "OthersStay",
                 Kind::Step,
                 words!(
-                    "the members here have joined{}. Lead clients here, see to it that nobody starts {others} anew, and have them leave: {word}",
-                    if *alone { ", and the others can go on without them" } else { "" }
+                    "joined the existing cluster{}. Next: point clients at this cluster, make \
+                     sure {others} will not be restarted, then remove them: {word}",
+                    if *alone {
+                        ", whose external members still have quorum on their own"
+                    } else {
+                        ""
+                    }
                 ),
             ),
             Self::OthersStay { others, word, votes: false, .. } => (
                 "OthersStay",
                 Kind::Step,
                 words!(
-                    "the member here has all data, and takes requests only once {others} may leave. See to it that nobody starts that anew, have it leave: {word}, and lead clients here right after"
+                    "the new member has all data, but serves requests only once the removal of \
+                     {others} is approved. Make sure that member will not be restarted, remove \
+                     it: {word}, then point clients at this cluster immediately"
                 ),
             ),
             Self::OtherMembers { others, word } => (
                 "OtherMembers",
                 Kind::Fault,
                 words!(
-                    "the cluster has members that somebody else runs ({others}): they count, and are left alone. To leave the cluster to them, set spec.size to 0. If they are not to be there, have them leave: {word}"
+                    "the cluster has external members ({others}), which count toward quorum but \
+                     are not managed by the operator. To hand the cluster over to them, set \
+                     spec.size to 0. To remove them: {word}"
                 ),
             ),
             Self::OthersTooFew { others, ours } => (
                 "OthersTooFew",
                 Kind::Fault,
                 words!(
-                    "spec.size is 0, and members that somebody else runs have votes, so all members here would leave them the cluster; but they are {others}, and {ours} leave: add as many there, or have these leave by the condition of the EtcdCluster that runs them. To stop the cluster instead, set spec.size to {ours} again, and have them leave first"
+                    "spec.size is 0, which hands the cluster over to its external voters, but \
+                     only {others} would replace {ours} managed members: add external voters, or \
+                     remove these members as the status of the other EtcdCluster describes. To \
+                     stop the cluster instead, set spec.size back to {ours} and remove the \
+                     external members first"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
                 "ClusterIDMismatch",
                 Kind::Fault,
                 words!(
-                    "the pods form cluster {found}, but this resource is about cluster {expected}: nothing is changed; restore the right volumes, or create an EtcdCluster of another name for a new cluster"
+                    "the pods belong to etcd cluster {found}, but the status records cluster \
+                     {expected}, so the operator makes no changes; restore the right volumes, or \
+                     create an EtcdCluster with another name for a new cluster"
                 ),
             ),
             Self::NotOurs(Stranger { kind, name, owner }) => (
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Kind::Refused,
                 words!(
-                    "a {kind} named {name} exists and belongs to {owner}: it is left as it is, and nothing is made beside it; give this EtcdCluster another name"
+                    "a {kind} named {name} already exists and belongs to {owner}, so the \
+                     operator leaves it unchanged and creates nothing; give this EtcdCluster \
+                     another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -384,20 +417,23 @@ impl Waiting {
             Self::VolumesNotTaken { name, why } => (
                 "EarlierClusterKept",
                 Kind::Fault,
-                words!("{name} is to go on with the volumes of an earlier one: {why}"),
+                words!("{name} has not adopted the volumes of the earlier cluster yet: {why}"),
             ),
             Self::LoginRequired => (
                 "LoginRequired",
                 Kind::Fault,
                 words!(
-                    "{WANTS_LOGIN}: the cluster serves, and cannot be scaled, upgraded or repaired; for such a change, `etcdctl auth disable` and enable it again afterwards"
+                    "{WANTS_LOGIN}: the cluster serves requests but cannot be scaled, upgraded \
+                     or repaired; for such a change, run `etcdctl auth disable` and enable \
+                     authentication again afterwards"
                 ),
             ),
             Self::KubernetesRefuses { what, why } => (
                 "KubernetesRefuses",
                 Kind::Fault,
                 words!(
-                    "Kubernetes refuses to {what}: {why}; change the spec, or the rule that forbids it"
+                    "Kubernetes refuses to {what}: {why}; change the spec, or the policy that \
+                     forbids it"
                 ),
             ),
         }
@@ -414,7 +450,7 @@ fn because(trouble: &Option<String>) -> String {
     trouble.as_ref().map_or_else(String::new, |trouble| format!(" ({trouble})"))
 }
 
-/// What members are restarted for.
+/// Describes a rollout for status messages: an upgrade, a downgrade or a spec change.
 pub(super) fn rollout_of(change: Option<&(String, String)>) -> String {
     let Some((from, to)) = change else {
         return "rolling out the changed spec".to_owned();
@@ -425,7 +461,7 @@ pub(super) fn rollout_of(change: Option<&(String, String)>) -> String {
     format!("{verb} from {from} to {to}{}", because(&caution))
 }
 
-/// The two ways on for a cluster that finds volumes of an earlier one.
+/// Returns the message that asks the user to adopt the volumes of an earlier cluster or to start without them.
 fn choice_of_volumes(
     name: &str,
     namespace: &str,
@@ -435,20 +471,25 @@ fn choice_of_volumes(
 ) -> String {
     let all = claims.len();
     let fewer =
-        format!(" Set spec.size to {all} before: with {size}, the others are deleted later.");
+        format!(" Set spec.size to {all} first: with {size}, the extra volumes are deleted later.");
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
     let claims = claims.join(", ");
     let others = others.iter().map(|EarlierCluster { uid, claims }| {
         let claims = claims.join(", ");
-        format!("; those of one before it are there too, with the UID {uid} ({claims})")
+        format!("; volumes of an even earlier cluster with the UID {uid} also exist ({claims})")
     });
     format!(
-        "volumes of an earlier {name} are there ({claims}), and this one would begin without what is on them, also where it begins with a backup: nothing is changed. To go on with them: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To begin without them: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`, and they are kept{}",
+        "found volumes of an earlier cluster named {name} ({claims}). This cluster would start \
+         without their data, even if it restores a backup, so the operator is waiting. To use \
+         them: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+         {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To start without them: `kubectl annotate \
+         etcdcluster {name} -n {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`, and they \
+         are kept{}",
         others.collect::<String>()
     )
 }
 
-/// To one digit: a number that changes with every look would be written with every look.
+/// Rounds down to one significant digit, so that a changing number does not cause a status write on every reconcile.
 fn rounded(number: u64) -> u64 {
     let mut unit: u64 = 1;
     while number / unit >= 10 {

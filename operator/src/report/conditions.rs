@@ -1,7 +1,7 @@
-//! The conditions: is it available, is it on its way, is something wrong, is it ready.
+//! Computes the status conditions: `Available`, `Progressing`, `Degraded`, `Ready`, and those for backups and
+//! certificates.
 //!
-//! Owns: their reasons and messages, and when each has changed last.
-//! Always holds: a condition's time is that of its last change of status, whatever its message says.
+//! Invariants: `lastTransitionTime` changes only with a condition's status, never with its message.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -23,7 +23,7 @@ use crate::{
     validate::Desired,
 };
 
-/// A first member that takes longer, the image included, has a problem.
+/// A member that takes longer than this to start, including the image pull, is reported as a problem.
 const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
 pub(super) fn conditions(
@@ -46,7 +46,8 @@ pub(super) fn conditions(
         }
         None => match &plan.waiting {
             Some(waiting @ Waiting::OthersStay { .. }) => {
-                let message = "the members here wait for a word: see the condition Progressing";
+                let message = "removing the external members needs your approval: see the condition \
+                     Progressing";
                 truth(READY, false, waiting.reason(), message.to_owned())
             }
             // A script that waits for Ready must not restart its clients just before all members stop.
@@ -59,7 +60,8 @@ pub(super) fn conditions(
                 truth(READY, false, waiting.reason(), waiting.to_string())
             }
             Some(waiting) if is_running && waiting.is_scheduled() => {
-                let message = "the cluster serves, and what is left to do waits for its maintenance window: see the condition Progressing";
+                let message = "the cluster is available, and pending work is waiting for its maintenance \
+                     window: see the condition Progressing";
                 Condition { message: message.to_owned(), ..ready(phase, true) }
             }
             _ => ready(phase, available.status == "True"),
@@ -78,7 +80,7 @@ pub(super) fn conditions(
     stamp(&observed.status.conditions, all, desired.generation, now)
 }
 
-/// What the spec asks for and the cluster will not get.
+/// Returns the condition reason and message for a requested change that was rejected, if any.
 fn refusal(
     desired: &Desired,
     observed: &Observed,
@@ -100,7 +102,7 @@ fn refusal(
     })
 }
 
-/// Why a running cluster is not ready while a member whose PVC was deleted waits for its replacement.
+/// Returns the condition reason and message while a member whose PVC was deleted waits for its replacement.
 fn deleted_claim(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
     let waiting = plan::going_reason(desired, observed)?;
     Some((waiting.reason(), waiting.to_string()))
@@ -112,31 +114,29 @@ fn certificates(state: &CertificatesState, now: Timestamp) -> Condition {
         (Some(why), None) => valid(
             false,
             "Refused",
-            format!("clients are served without TLS, for there is no certificate: {why}"),
+            format!("clients are served without TLS because there is no certificate: {why}"),
         ),
         (_, Some(end)) if end <= now => {
-            let message = format!("the members' certificate has ended at {}", whole_seconds(end));
+            let message = format!("the members' certificate expired at {}", whole_seconds(end));
             valid(false, "Expired", message)
         }
-        (Some(why), Some(_)) => valid(
-            false,
-            "Refused",
-            format!("members go on with the certificate that they have: {why}"),
-        ),
+        (Some(why), Some(_)) => {
+            valid(false, "Refused", format!("members keep using their current certificate: {why}"))
+        }
         (None, _) => {
-            let message = "members show the certificate that is wanted";
+            let message = "members serve the desired certificate";
             let message = [Some(message), state.note.as_deref()].into_iter().flatten();
             valid(true, "Valid", message.collect::<Vec<_>>().join("; "))
         }
     }
 }
 
-/// A member that is briefly away changes nothing here: that is what `Degraded` is for. Its words are those of
-/// the phase, so that it is written with it and never besides.
+/// Computes `Ready` from the phase, so that it causes no status writes of its own. A briefly unavailable member affects
+/// only `Degraded`.
 pub(super) fn ready(phase: Phase, available: bool) -> Condition {
     let message = match phase {
-        Phase::Running if available => "the cluster is as its spec asks for",
-        Phase::Running => "the cluster takes no requests",
+        Phase::Running if available => "the cluster matches its spec",
+        Phase::Running => "the cluster is not serving requests",
         Phase::Stopped => "the cluster is scaled to 0",
         Phase::Creating => "the cluster is being created",
         Phase::Scaling => "members are being added or removed",
@@ -148,7 +148,8 @@ pub(super) fn ready(phase: Phase, available: bool) -> Condition {
     truth(READY, holds, &format!("{phase:?}"), message.to_owned())
 }
 
-/// Whether the cluster is stopped. It goes on for as long as data would go with its pods.
+/// Whether the cluster is scaled to 0. It keeps running while stopping its pods would lose data, or while its members
+/// are leaving an external cluster.
 fn stands_still(desired: &Desired, observed: &Observed) -> bool {
     let leaves = others::have_votes(desired, observed) && !observed.pods.is_empty();
     desired.size == 0 && plan::going(desired, observed).is_none() && !leaves
@@ -166,14 +167,15 @@ fn available(
         return truth(AVAILABLE, false, "Deleting", message);
     }
     if stands_still(desired, observed) {
-        // Members that were stopped without a quorum have not left.
+        // Members that were stopped without quorum are still in the membership.
         let have_left = observed.membership.is_confirmed()
             || observed.recorded_others(&desired.identity).count() == observed.status.members.len();
         if observed.status.guest && have_left {
             let others = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
             let others = others.collect::<Vec<_>>().join(", ");
             let message = format!(
-                "size is 0, and the members here have left the cluster to others, who serve it: {others}"
+                "size is 0: the managed members have left, and external members serve the \
+                 cluster: {others}"
             );
             return truth(AVAILABLE, false, MOVED_OUT, message);
         }
@@ -182,20 +184,24 @@ fn available(
         let message = if has_data {
             "size is 0; data is kept"
         } else {
-            "size is 0, and the volume claims are gone: the data is lost unless there is a backup"
+            "size is 0, and the PVCs are gone: the data is lost unless there is a backup"
         };
         return truth(AVAILABLE, false, STOPPED, message.to_owned());
     }
     if others::have_votes(desired, observed) && others::own_voters(desired, observed, gate).1 == 0 {
-        let message = "the members here have no votes yet, and take no requests; the others do";
+        let message = "the managed members are not voters yet and serve no requests; only the external \
+             members do";
         return truth(AVAILABLE, false, JOINING, message.to_owned());
     }
     match &observed.membership {
         // The membership is known because a majority has just confirmed a read.
         Membership::Known { .. } | Membership::Withheld => match full(desired, observed) {
-            None => {
-                truth(AVAILABLE, true, "QuorumHealthy", "a majority of voters answers".to_owned())
-            }
+            None => truth(
+                AVAILABLE,
+                true,
+                "QuorumHealthy",
+                "a majority of voters is responding".to_owned(),
+            ),
             Some(message) => truth(AVAILABLE, false, "NoSpace", message),
         },
         Membership::Unknown { .. } | Membership::NotAsked => {
@@ -208,7 +214,7 @@ fn available(
             };
             let message = match plan.waiting.as_ref() {
                 Some(waiting) => waiting.to_string(),
-                None => "no member answers for a majority".to_owned(),
+                None => "no member can confirm that the cluster has quorum".to_owned(),
             };
             truth(AVAILABLE, false, reason, message)
         }
@@ -222,7 +228,8 @@ fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
     observed.status.cluster_id.is_none() || observed.status.awaits_first_members() && !is_lost
 }
 
-/// Back from size 0, whose time the condition keeps: nothing is lost before the pods had time to start.
+/// Whether the cluster is scaling up from 0 and its pods are younger than `MEMBER_START_TIMEOUT`. Quorum is not
+/// reported as lost until then.
 fn resumes(observed: &Observed, now: Timestamp) -> bool {
     let mut conditions = observed.status.conditions.iter();
     let stopped = conditions
@@ -231,8 +238,7 @@ fn resumes(observed: &Observed, now: Timestamp) -> bool {
     stopped && created.all(|it| now.duration_since(it) < STARTS_WITHIN)
 }
 
-/// A member whose database is full: then etcd takes no writes (etcd documentation, "Maintenance",
-/// space quota).
+/// Returns the condition message if a `NOSPACE` alarm blocks writes (etcd documentation, "Maintenance", space quota).
 fn full(desired: &Desired, observed: &Observed) -> Option<String> {
     let mut reports = observed.reports.iter();
     let (ordinal, _) =
@@ -245,16 +251,18 @@ fn full(desired: &Desired, observed: &Observed) -> Option<String> {
             "the operator defragments members and disarms the alarm"
         }
         Defragmentation::Automatic => {
-            "upgrade to the latest patch, since the operator does not defragment members of this one, which may lose data by it"
+            "upgrade to the latest etcd patch release: the operator does not defragment this \
+             version, because that may lose data"
         }
         Defragmentation::Disabled => "defragment each member; the operator disarms the alarm",
     };
     Some(format!(
-        "the database of {member} has reached its quota of {quota} MiB, and etcd takes no writes: {way_out}, or delete keys and run `{COMPACT}`; then {rest}"
+        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects \
+         writes: {way_out}, or delete keys and run `{COMPACT}`; then {rest}"
     ))
 }
 
-/// Compaction wants a revision: that of now.
+/// The shell command that compacts etcd's history up to the current revision.
 const COMPACT: &str =
     "etcdctl compact $(etcdctl get . --count-only -w fields | awk '/Revision/ {print $3}')";
 
@@ -277,12 +285,13 @@ fn progressing(desired: &Desired, plan: &Plan, outcome: &Outcome) -> Condition {
     }
 }
 
-/// What would come next tells whether it is worth ending the pause.
+/// Computes `Progressing` for a paused cluster. The message names the next action, so that the user can decide whether
+/// to resume.
 fn paused(plan: &Plan) -> Condition {
     let next = plan.on_hold.as_ref().map(|next| format!("the operator would {next}"));
     let next = next.or_else(|| plan.waiting.as_ref().map(ToString::to_string));
     let message = format!(
-        "the annotation {PAUSED} has the operator leave the members as they are{}",
+        "the annotation {PAUSED} stops the operator from changing members{}",
         next.as_ref().map_or_else(String::new, |next| format!("; without it, {next}"))
     );
     truth(PROGRESSING, next.is_some(), "Paused", message)
@@ -313,7 +322,7 @@ fn degraded(
     let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
     let only_sick = fault.is_none_or(Waiting::is_for_a_pod);
     if sick > 0 && only_sick && are_new(observed, now) {
-        let message = format!("{sick} of {} first members are starting", gate.voters());
+        let message = format!("{sick} of {} initial members are starting", gate.voters());
         return truth(DEGRADED, false, "Starting", message);
     }
     if let Some(waiting) = fault {
@@ -323,7 +332,7 @@ fn degraded(
         return waits(DEGRADED, true, &waiting);
     }
     if sick > 0 {
-        let message = format!("{sick} of {} voters do not answer healthy", gate.voters());
+        let message = format!("{sick} of {} voters are unhealthy", gate.voters());
         return truth(DEGRADED, true, "MemberUnhealthy", message);
     }
     if let Some(message) = full(desired, observed) {
@@ -338,20 +347,24 @@ fn degraded(
     truth(DEGRADED, false, "AllHealthy", "every voter is healthy".to_owned())
 }
 
-/// A quota that the user has set, and that no database reaches: before, its volume is full, and the member ends.
+/// Returns a warning if the user's quota exceeds the smallest volume. The disk would fill up, and the member crash,
+/// before etcd enforces the quota.
 fn too_large(desired: &Desired, observed: &Observed) -> Option<String> {
     let quota = desired.options.quota_backend_bytes?;
     let claims = observed.claims.values();
     let sizes = claims.filter_map(|claim| quantity::units(claim.capacity.as_ref()?));
     let smallest = sizes.min().filter(|size| i128::from(quota) > *size)?;
     Some(format!(
-        "spec.options.quotaBackendBytes is {} MiB, and there are volumes of {} MiB: they will be full before etcd refuses writes, and their members end; raise spec.storage.size, or lower the quota",
+        "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB: it will \
+         fill up and crash its member before etcd enforces the quota; raise spec.storage.size, \
+         or lower the quota",
         quota >> 20,
         smallest >> 20
     ))
 }
 
-/// The first members are given a minute, unless one of them has said already what it lacks.
+/// Computes `Degraded` during the first start. Members get `MEMBER_START_TIMEOUT`, unless one has already exited with a
+/// known error.
 fn begins(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
     let lacks_something = |pod: &PodView| {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
@@ -368,33 +381,36 @@ fn begins(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
     match plan.waiting.as_ref().filter(|it| it.is_fault() || is_stuck) {
         Some(waiting) => waits(DEGRADED, true, waiting),
         None => {
-            let message = "the first members are starting".to_owned();
+            let message = "the initial members are starting".to_owned();
             truth(DEGRADED, false, "Starting", message)
         }
     }
 }
 
-/// Whether members' data differ, and no majority tells whose is wrong. Where one does, that member is replaced.
+/// Whether the members' data differs and no majority identifies the corrupt member. An identified member is replaced
+/// instead.
 fn is_corrupt_somewhere(observed: &Observed) -> bool {
     let is_unclear = matches!(observed.corruption, Corruption::NotAsked | Corruption::Unclear);
     is_unclear && observed.all_reports().any(MemberReport::has_corrupt_alarm_of_unknown)
 }
 
-/// Any of them may be the one that is right, so none is to be deleted.
-const CORRUPT: &str = "etcd has found that the data of its members differ, no majority has the same, and it takes no \
-                       writes: delete none of them. Once all answer, one that differs from a majority is replaced; \
-                       else go back to a backup from before (`kubectl get etcdbackups`, annotation \
-                       etcd.etcd.io/restore), or save what each has with `etcdctl snapshot save`, and have writes \
-                       taken again with `etcdctl alarm disarm`";
+/// The message for corruption that no majority can attribute. Any member may have the correct data, so none must be
+/// deleted.
+const CORRUPT: &str = "etcd rejects writes because the members' data differs and no majority agrees: do not \
+     delete any member. Once all respond, one that differs from a majority is replaced. \
+     Otherwise restore an earlier backup (`kubectl get etcdbackups`, annotation \
+     etcd.etcd.io/restore), or save each member's data with `etcdctl snapshot save` and allow \
+     writes again with `etcdctl alarm disarm`";
 
-/// The first members do not start at the same moment, and a majority answers before the others do.
+/// Whether the cluster is being created and all its pods are new. A majority responds before the remaining members have
+/// started.
 fn are_new(observed: &Observed, now: Timestamp) -> bool {
     let mut created = observed.pods.values().map(|pod| pod.created);
     observed.status.phase == Phase::Creating
         && created.all(|it| it.is_some_and(|it| now.duration_since(it) < STARTS_WITHIN))
 }
 
-/// A condition in the words of what is waited for.
+/// Builds a condition with the reason and message of `waiting`.
 pub(super) fn waits(kind: &str, holds: bool, waiting: &Waiting) -> Condition {
     truth(kind, holds, waiting.reason(), waiting.to_string())
 }
@@ -410,8 +426,8 @@ pub(crate) fn truth(kind: &str, holds: bool, reason: &str, message: String) -> C
     }
 }
 
-/// A condition's time is that of its last change of status, so that a message that varies does
-/// not hide since when something has been so.
+/// Sets `observedGeneration` and `lastTransitionTime` on the conditions. The time is kept from `previous` unless the
+/// condition's status changed.
 pub(crate) fn stamp(
     previous: &[Condition],
     conditions: Vec<Condition>,

@@ -1,7 +1,4 @@
-//! Where clients find the members, and how members reach each other.
-//!
-//! Owns: `status.endpoints` and `status.tls`.
-//! Always holds: what is told is how it is now, and not how the spec wants it.
+//! Computes `status.endpoints` and `status.tls`. Both describe the current state, not the desired one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +12,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Where clients connect: over TLS once every member serves it, and without it for as long as every one serves that.
+/// Returns the client URLs: `https` if every member serves TLS, and `http` if every member still accepts plaintext.
 pub(super) fn endpoints(desired: &Desired, observed: &Observed) -> Vec<String> {
     let plain = desired.identity.endpoint();
     let secure = plain.replacen("http://", "https://", 1);
@@ -27,12 +24,12 @@ pub(super) fn endpoints(desired: &Desired, observed: &Observed) -> Vec<String> {
         (true, ..) | (false, false, true) => vec![plain],
         (false, true, true) => vec![secure, plain],
         (false, true, false) => vec![secure],
-        // Each member serves one of them, and not the same.
+        // Some members serve only TLS and others only plaintext.
         (false, false, false) => observed.status.endpoints.clone(),
     }
 }
 
-/// Nothing of certificates that cannot be used.
+/// Computes `status.tls`. Returns `None` if there is no usable certificate.
 pub(super) fn tls(desired: &Desired, observed: &Observed) -> Option<TlsStatus> {
     let not_after = observed.certificates.as_ref()?.not_after?;
     Some(TlsStatus {
@@ -42,8 +39,8 @@ pub(super) fn tls(desired: &Desired, observed: &Observed) -> Option<TlsStatus> {
     })
 }
 
-/// How members reach each other: as the membership says, or else as it did last, or as it is in their files. Before
-/// there are any, they will as this reconcile has decided.
+/// Returns whether peer connections use TLS, according to the membership. Falls back to the previous status, then to
+/// the members' configuration files, then to the desired state.
 #[must_use]
 pub fn peers(desired: &Desired, observed: &Observed) -> PeerConnections {
     let identity = &desired.identity;

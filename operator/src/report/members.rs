@@ -1,9 +1,7 @@
-//! What the status says of each member.
+//! Computes `status.members`: each member's identity, health and last contact.
 //!
-//! Owns: who a member is, whether it is healthy, and since when it has been silent.
-//! Always holds: what varies all the time is rounded, so that a healthy cluster causes no writes;
-//! what only an answer can tell is kept while there is none.
-//! Deliberately does not know: what is wanted of the cluster.
+//! Invariants: constantly changing values are rounded, so that a healthy cluster causes no status writes. Values that
+//! only the member can report are kept while it is unreachable.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +46,8 @@ pub(super) fn statuses(
         .collect()
 }
 
-/// The first members of a new cluster, before any of them has started. `volumes` are the UIDs of their PVCs.
+/// Returns the statuses of a new cluster's initial members, before any has started. `volumes` holds the UIDs of their
+/// PVCs.
 pub(super) fn seeded(
     identity: &Identity,
     cluster: &InitialCluster,
@@ -84,7 +83,7 @@ fn member_status(
     let db_size = report
         .map(|report| about(report.db_size, before.and_then(|before| before.db_size)))
         .or_else(|| before.and_then(|before| before.db_size));
-    // A learner whose database grows is slow, and not stuck.
+    // A learner whose database is growing is slow, not stuck.
     let gets_on = before.is_some_and(|before| db_size > before.db_size);
     let recorded = before.and_then(|before| before.volume.clone());
     let answered_on = ordinal
@@ -106,7 +105,7 @@ fn member_status(
             known.unwrap_or_else(|| Time(whole_seconds(now)))
         }),
         volume: answered_on.map(|claim| claim.uid.clone()).or(recorded),
-        // Kept while it does not answer: an upgrade is judged by what everybody has run.
+        // Kept while the member is unreachable, because upgrades are validated against every member's version.
         version: report
             .map(|report| report.version.clone())
             .or_else(|| before.and_then(|before| before.version.clone())),
@@ -131,20 +130,19 @@ fn claim_in_use(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<
     (!(is_recorded && is_newer)).then_some(claim)
 }
 
-/// Written when a member falls silent and kept until it answers again: a healthy cluster causes no
-/// writes.
+/// Returns the time at which the member stopped responding. It is `None` while the member responds, so a healthy
+/// cluster causes no status writes.
 fn last_seen(before: Option<&MemberStatus>, answers: bool, now: Timestamp) -> Option<Time> {
     if answers {
         return None;
     }
-    // One that has never answered has never been seen.
+    // A member that has never responded has no `lastSeen`.
     let before = before.filter(|before| before.version.is_some())?;
     let known = before.last_seen.clone();
     known.or_else(|| Some(Time(whole_seconds(now))))
 }
 
-/// A member while the membership is unknown: who it was, and whether it answers now. Nobody is
-/// healthy without a majority.
+/// Updates a member's previous status while the membership is unknown. No member counts as healthy without quorum.
 pub(super) fn without_majority(
     identity: &Identity,
     observed: &Observed,
@@ -153,7 +151,7 @@ pub(super) fn without_majority(
 ) -> MemberStatus {
     let ordinal = identity.ordinal_of_name(&member.name);
     if ordinal.is_none() && observed.others.answers.is_empty() {
-        // Nobody has asked.
+        // The external members were not queried.
         return member.clone();
     }
     let is_it = |id: u64| format!("{id:x}") == member.id;
@@ -162,7 +160,7 @@ pub(super) fn without_majority(
         None => observed.others.reports().any(|it| is_it(it.member_id)),
     };
     let message = if answers {
-        Some("it answers, but sees no majority".to_owned())
+        Some("the member responds but has no quorum".to_owned())
     } else {
         ordinal.map(|ordinal| observed.silence(ordinal))
     };
@@ -176,7 +174,7 @@ pub(super) fn without_majority(
     }
 }
 
-/// A member that tells nobody without a login how it is: its readiness probe does.
+/// Updates a member's previous status from its pod's readiness, for when etcd requires a login that the operator lacks.
 fn without_login(
     desired: &Desired,
     observed: &Observed,
@@ -195,8 +193,8 @@ fn without_login(
     }
 }
 
-/// A size that grows all the time is told when it has grown by a tenth, lest the status be written
-/// at every look.
+/// Returns the previously reported database size until the real one differs by 10 % and 1 MiB, to avoid a status write
+/// on every reconcile.
 fn about(size: i64, told: Option<i64>) -> i64 {
     const LEAST: i64 = 1 << 20;
     match told {

@@ -1,8 +1,7 @@
-//! What the status says of members that this operator does not run.
+//! Status fields for clusters with external members, which this operator does not manage.
 //!
-//! Owns: whether the members here are guests, and who was there before, where a cluster joins one that runs.
-//! Always holds: from the moment when the status has the ID of such a cluster, it says where its members are: nobody else
-//! would know the way back to them.
+//! Invariants: the status records the endpoints of a joined cluster's members together with its ID, because the
+//! operator has no other record of them.
 
 use crate::{
     api::{MemberRole, MemberStatus},
@@ -13,13 +12,13 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// The cluster that is joined from now on.
+/// Returns the existing cluster that this plan starts to join.
 pub(super) fn joined<'a>(observed: &'a Observed, plan: &Plan) -> Option<&'a HostCluster> {
     let joins = matches!(plan.waiting, Some(Waiting::Joining { .. }));
     observed.others.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
 }
 
-/// Its members, as nobody has seen them yet.
+/// Returns initial statuses for the members of the cluster being joined, before the operator has observed them.
 pub(super) fn members(desired: &Desired, host: &HostCluster) -> Vec<MemberStatus> {
     let members = host.members.iter();
     members
@@ -34,7 +33,7 @@ pub(super) fn members(desired: &Desired, host: &HostCluster) -> Vec<MemberStatus
         .collect()
 }
 
-/// The latest version that its members run. Once the status has it, an edit of `spec.version` is checked against it.
+/// Returns the highest etcd version in the cluster being joined. Edits of `spec.version` are validated against it.
 pub(super) fn version(host: &HostCluster) -> Option<String> {
     let versions = host.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
     versions.flatten().max().map(|it| it.to_string())
@@ -44,8 +43,7 @@ fn is_ours(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Whether the members here are guests: they have joined others, or have left the cluster to them, and those are there
-/// still.
+/// Computes `status.guest`: whether external members remain in a cluster that the managed members joined or have left.
 pub(super) fn is_guest(desired: &Desired, observed: &Observed, plan: &Plan) -> bool {
     let Some(members) = observed.membership.members() else {
         return observed.status.guest || joined(observed, plan).is_some();
@@ -55,20 +53,20 @@ pub(super) fn is_guest(desired: &Desired, observed: &Observed, plan: &Plan) -> b
     others && (observed.status.guest || !ours)
 }
 
-/// Members here, those without a vote too.
+/// Counts the managed members, including learners.
 pub(super) fn own_members(desired: &Desired, members: &[Member]) -> u32 {
     let ours = members.iter().filter(|it| is_ours(desired, it));
     u32::try_from(ours.count()).unwrap_or(u32::MAX)
 }
 
-/// Voters here, and those of them that were seen healthy.
+/// Returns the number of managed voters, and how many of them are healthy.
 pub(super) fn own_voters(desired: &Desired, observed: &Observed, gate: &Gate) -> (usize, usize) {
     let members = observed.membership.members().unwrap_or_default().iter();
     let ours = members.filter(|it| !it.learner && is_ours(desired, it));
     (ours.clone().count(), ours.filter(|it| gate.is_healthy(it.id)).count())
 }
 
-/// Whether somebody else runs voters of the cluster.
+/// Whether the cluster has external voters.
 pub(super) fn have_votes(desired: &Desired, observed: &Observed) -> bool {
     let mut members = observed.membership.members().unwrap_or_default().iter();
     members.any(|it| !it.learner && !is_ours(desired, it))

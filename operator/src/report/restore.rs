@@ -12,7 +12,7 @@ use crate::{
     validate::Desired,
 };
 
-/// `cluster_id` is the one that the new status has.
+/// Computes `status.restore`. `cluster_id` is the cluster ID in the new status.
 pub(super) fn status(
     desired: &Desired,
     observed: &Observed,
@@ -54,7 +54,7 @@ pub(super) fn status(
             Some(RestoreStatus { blocked_since, message: Some(why.clone()), ..pending(current) })
         }
         _ if observed.restore_request.is_some() => Some(pending(current)),
-        // A new cluster waits for something else than its restore.
+        // A new cluster is waiting for something other than its restore.
         _ if cluster_id.is_none() => started,
         _ => previous.filter(|it| it.phase == RestorePhase::Completed),
     }

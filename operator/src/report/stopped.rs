@@ -1,8 +1,6 @@
-//! An outage that the pods alone tell.
+//! Reports quorum loss from the state of the pods alone, without querying etcd.
 //!
-//! Owns: when too few members run for a majority, and the status that says so.
-//! Always holds: nothing gets better by it. That members are healthy again, only their own answers tell.
-//! Deliberately does not know: for how long that has been so.
+//! Invariants: this module only makes the status worse. Only a member's own response marks it healthy again.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +31,7 @@ impl AsRef<Self> for Identity {
     }
 }
 
-/// Whether a status says that clients are served, though too few voters run for a majority.
+/// Whether the status reports the cluster as available although too few voters are running for quorum.
 #[must_use]
 pub fn lacks_majority(
     cluster: &impl AsRef<Identity>,
@@ -44,7 +42,7 @@ pub fn lacks_majority(
     is_available(status) && running < quorum(voters)
 }
 
-/// What was said last, with the outage. The round that sees it too has more to say.
+/// Returns the previous status, updated to report quorum loss. The next full reconcile adds the details.
 #[must_use]
 pub fn without_majority(
     cluster: &impl AsRef<Identity>,
@@ -54,7 +52,7 @@ pub fn without_majority(
 ) -> EtcdClusterStatus {
     let (running, voters) = voters(cluster.as_ref(), previous, pods);
     let waiting = Waiting::MembershipUnknown {
-        why: format!("{running} of {voters} voters run, and {} are needed", quorum(voters)),
+        why: format!("{running} of {voters} voters are running, and {} are needed", quorum(voters)),
         trouble: None,
         advice: None,
     };
@@ -78,7 +76,8 @@ pub fn without_majority(
     }
 }
 
-/// Voters that run, and all. A pod that was made anew counts once it has served: its volume may be another one.
+/// Returns the number of running voters and of all voters. A recreated pod counts only once it has served, because it
+/// may have a different volume.
 fn voters(
     identity: &Identity,
     status: &EtcdClusterStatus,
@@ -88,7 +87,7 @@ fn voters(
     let runs = |member: &&MemberStatus| {
         let ordinal = identity.ordinal_of_name(&member.name);
         if ordinal.is_none() {
-            // No pod tells of one that somebody else runs.
+            // An external member has no pod to check.
             return member.healthy;
         }
         let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
@@ -105,7 +104,7 @@ fn of_no_majority(member: MemberStatus) -> MemberStatus {
     MemberStatus {
         role: MemberRole::Unknown,
         healthy: false,
-        message: Some("it runs, and sees no majority".to_owned()),
+        message: Some("the member is running but has no quorum".to_owned()),
         ..member
     }
 }

@@ -1,7 +1,4 @@
-//! What has changed between two statuses, as far as people want to be told.
-//!
-//! Owns: which changes are news, and whether they are good or bad.
-//! Always holds: a status that says the same again has no news, whatever its messages say.
+//! Finds the changes between two statuses that are worth a Kubernetes event. A change of message text alone is not one.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -10,20 +7,20 @@ use crate::api::{
     BACKED_UP, CERTIFICATES_VALID, EtcdClusterStatus, JOINING, MOVED_OUT, RESTORING, RESUMING,
 };
 
-/// News about a cluster.
+/// A status change that is reported to the user as an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
-    /// Whether something is wrong now.
+    /// Whether the change is a new problem.
     pub fault: bool,
-    /// A stable word.
+    /// The stable, machine-readable event reason.
     pub reason: String,
-    /// For people.
+    /// The human-readable event message.
     pub message: String,
-    /// The member that it is about, if it is about one.
+    /// The name of the affected member, if any.
     pub member: Option<String>,
 }
 
-/// The news in `after`, for one who knows `before`.
+/// Returns the reportable changes from `before` to `after`.
 #[must_use]
 pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec<Transition> {
     let available = availability(condition(before, AVAILABLE), condition(after, AVAILABLE));
@@ -34,7 +31,7 @@ pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec
     available.into_iter().chain(degraded).chain(unused).chain(backups).chain(certificates).collect()
 }
 
-/// That there is no backup yet is no news of a new cluster.
+/// Reports a change of the backup condition. Its first appearance is ignored, because a new cluster has no backup yet.
 fn backups(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
     let (was, is) = (condition(before, BACKED_UP)?, condition(after, BACKED_UP)?);
     (was.status != is.status).then(|| turned(is, ["BackupMissing", "BackedUp"]))
@@ -47,7 +44,7 @@ fn certificates(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option
     (was_valid != (is.status == "True")).then(|| turned(is, reasons))
 }
 
-/// That a condition has become false, for the first reason, or true, for the second.
+/// Builds the transition for a changed condition, with the reason `bad` if it is now false and `good` if it is true.
 fn turned(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     let fault = is.status != "True";
     Transition {
@@ -62,15 +59,14 @@ fn unused_approval(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Opt
     (after.unused_approvals > before.unused_approvals).then(|| Transition {
         fault: false,
         reason: "ApprovalUnused".to_owned(),
-        message:
-            "the approval of a recovery was for an outage that is over: it counts for nothing \
-                  from now on, and its annotation can go"
-                .to_owned(),
+        message: "the quorum recovery approval was for an outage that is over and is ignored from \
+             now on; you can remove its annotation"
+            .to_owned(),
         member: None,
     })
 }
 
-/// The first release called it `NotFormed`.
+/// The reason of the `Available` condition during bootstrap. The first release wrote `NotFormed` instead.
 const BOOTSTRAPPING: &str = "Bootstrapping";
 
 fn availability(before: Option<&Condition>, after: Option<&Condition>) -> Option<Transition> {
@@ -115,7 +111,7 @@ fn health(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Trans
     let was_sick = sick_voter(before);
     let same_reason = was.is_some_and(|was| was.reason == now.reason);
     let same = same_reason && sick == was_sick;
-    // A lost quorum is told by itself; that its members are unhealthy as well is no news.
+    // Quorum loss has its own event, so the unhealthy members are not reported separately.
     (!same && !lost).then(|| Transition {
         fault: true,
         reason: now.reason.clone(),

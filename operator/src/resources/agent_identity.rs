@@ -1,22 +1,23 @@
-//! As whom pods use a store that asks for no keys.
+//! Configures cloud workload identity for agent pods whose backup store uses a ServiceAccount instead of static
+//! credentials.
 //!
-//! Owns: the ServiceAccount of such a pod, and what each cloud wants to see of it.
-//! Always holds: it is the one that the user names for the store. No token for Kubernetes itself is handed out.
+//! Invariants: the pod uses the ServiceAccount that the user named for the store, and gets no token for the Kubernetes
+//! API.
 
 use serde_json::{Value, json};
 
 use super::agent_pod::{AGENT, push};
 use crate::api::{STORE_TOKEN_FILE, Store, google_audiences};
 
-/// Where the token for Google is mounted, and its file.
+/// The mount path of the projected ServiceAccount token for Google Cloud.
 const TOKEN_MOUNT: &str = "/identity";
 const TOKEN: &str = "token";
 
-/// The webhook of Azure Workload ID looks at pods with this label only.
+/// The label that a pod needs for the Azure Workload ID webhook to process it.
 const FOR_AZURE: &str = "azure.workload.identity/use";
 
-/// The pod as the store's own ServiceAccount. Amazon and Azure add variables and a token of their own to it; for Google,
-/// we do.
+/// Runs the pod under the store's ServiceAccount. The AWS and Azure webhooks inject their own variables and token; for
+/// Google Cloud, this function adds them.
 pub(super) fn identified(mut pod: Value, store: &Store) -> Value {
     let Some(name) = store.service_account_name() else { return pod };
     pod["spec"]["serviceAccountName"] = json!(name.trim());

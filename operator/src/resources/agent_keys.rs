@@ -1,7 +1,7 @@
-//! How agents hear of the user's keys.
+//! Passes the user's backup encryption keys to agent pods: public keys as arguments, private keys as a Secret volume.
 //!
-//! Owns: the arguments with public keys, and the volume with secret ones.
-//! Always holds: secret keys go from the user's Secret to our own container, past the operator, and only for a restore.
+//! Invariants: private keys are mounted only into the agent container, and only for a restore. The operator never reads
+//! them.
 
 use serde_json::{Value, json};
 
@@ -11,16 +11,17 @@ use crate::{
     api::{BackupOptions, SecretReference},
 };
 
-/// Arguments by which an agent encrypts what it stores.
+/// Returns the `--recipient` arguments with the public keys that an agent encrypts backups to.
 pub(crate) fn recipients(options: &BackupOptions) -> Vec<String> {
     let keys = options.encryption.iter().flat_map(|it| &it.recipients);
     keys.flat_map(|key| ["--recipient".to_owned(), key.clone()]).collect()
 }
 
-/// Gives the agent of a pod all files of a Secret, whatever they are called.
+/// Mounts every file of the Secret into the pod's agent container as a decryption key.
 pub(crate) fn hand_keys(pod: &mut Value, secret: Option<&SecretReference>) {
     let Some(secret) = secret else { return };
-    // A pod that waits for a Secret says so in Events only; the agent says what to do, and may need no key at all.
+    // The volume is optional: a pod blocked on a missing Secret reports it only in events, while the agent gives advice
+    // and may not need a key.
     let secret = json!({"secretName": secret.name, "optional": true});
     push(&mut pod["spec"]["volumes"], json!({"name": "keys", "secret": secret}));
     for place in ["initContainers", "containers"] {

@@ -1,8 +1,7 @@
-//! Pods that make a backup, and pods that fetch one into the volume of a new member.
+//! Renders backup pods, and the restore pod that writes a backup to a new member's volume.
 //!
-//! Owns: how they are rendered.
-//! Always holds: a pod runs once; whoever wants another try makes another pod. Credentials go from the user's
-//! Secret into its environment, past the operator. No Service sends clients here.
+//! Invariants: a pod runs once, and a retry creates a new pod. Credentials go directly from the user's Secret into the
+//! pod's environment; the operator never reads them. No Service routes clients to these pods.
 
 use std::collections::BTreeMap;
 
@@ -29,80 +28,82 @@ use crate::{
     moment::MARK,
 };
 
-/// Name of the container whose last words count.
+/// The name of the agent container, whose termination message carries the result.
 pub const AGENT: &str = "agent";
-/// Name of the container that makes a data dir.
+/// The name of the container that runs `etcdutl snapshot restore` to create a data directory.
 pub const RESTORE: &str = "restore";
-/// Name of the container that copies a data dir.
+/// The name of the init container that copies an existing data directory.
 pub const COPY: &str = "copy";
-/// Where an etcd reads the copy, for nobody outside of its pod.
+/// The loopback port on which a temporary etcd serves the copied data directory.
 const COPY_PORT: u16 = 12379;
-/// etcd's own program for data dirs, in the image of the members.
+/// The path of `etcdutl` in the etcd image.
 pub(crate) const ETCDUTL: &str = "/usr/local/bin/etcdutl";
-/// The label with the name of the EtcdBackup that a pod works for.
+/// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
-/// The label with the name of the cluster that such a pod reads: members may have to keep away from the usual one.
+/// The pod label with the name of the cluster being backed up. The usual instance label is omitted if the members'
+/// anti-affinity selects it.
 pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
 pub(crate) const PEER_URL: &str = "etcd.etcd.io/peer-url";
 pub(super) const INSTANCE: &str = "app.kubernetes.io/instance";
 
-/// Name of the cluster that the pod of a backup reads. Earlier releases have only the usual label.
+/// Returns the name of the cluster that a backup pod reads. Pods of earlier releases have only the instance label.
 pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
     let labels = pod.metadata.labels.as_ref()?;
     labels.get(CLUSTER_LABEL).or_else(|| labels.get(INSTANCE))
 }
 
-/// A pod that hangs is ended after this many seconds: an upload of gigabytes on a slow line takes hours.
+/// The `activeDeadlineSeconds` of agent pods. Uploading gigabytes over a slow link can take hours.
 const ENDED_AFTER: u32 = 6 * 3600;
 
-/// Taints of a node that is lost, and how many seconds a pod stays there. Kubernetes' own five minutes are for
-/// pods that are worth waiting for; another one of these begins anew.
+/// The taints of a failed node. Agent pods tolerate them only briefly instead of the default five minutes, because a
+/// replacement can simply start over.
 const LOST_NODE: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const LEAVES_AFTER: i64 = 30;
 
-/// Where the authorities of a store are mounted.
+/// The mount path of the backup store's CA bundle.
 const AUTHORITIES_MOUNT: &str = "/store";
 
 pub use super::agent_template::with_room;
 pub(crate) use super::agent_template::{asking_like_members, is_mesh_label};
 
-/// What a backup is made from.
+/// The inputs for rendering a backup pod.
 pub struct BackupSource<'a> {
-    /// Image of the operator.
+    /// The operator's image, which contains the backup agent.
     pub image: &'a str,
     /// Environment variables besides the credentials.
     pub variables: &'a BTreeMap<String, String>,
-    /// The cluster.
+    /// The cluster to back up.
     pub cluster: &'a Identity,
-    /// Ordinal of the member to read.
+    /// The ordinal of the member to take the snapshot from.
     pub member: u32,
-    /// Where it goes.
+    /// The store that the backup is written to.
     pub store: &'a Store,
-    /// How pods of the cluster are run.
+    /// The cluster's `spec.podTemplate`.
     pub template: &'a PodTemplate,
-    /// What members get.
+    /// The members' resource requests and limits.
     pub resources: &'a ResourceRequirements,
-    /// Name of the Secret with which members are reached over TLS, if they are.
+    /// The name of the Secret with the client certificate, if the members serve TLS.
     pub tls: Option<String>,
-    /// Arguments that only some backups have.
+    /// Extra command-line arguments for the agent.
     pub more: Vec<String>,
 }
 
-/// Name of the pod of the n-th try. Members end in a number, and a backup may be called like a cluster.
+/// Returns the pod name for a backup attempt. The suffix avoids a clash with the members of a cluster that has the
+/// backup's name.
 #[must_use]
 pub fn backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}-backup")
 }
 
-/// What earlier builds called it.
+/// Returns the pod name that earlier builds used for a backup attempt.
 #[must_use]
 pub fn earlier_backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}")
 }
 
-/// The pod that makes a backup.
+/// Renders the pod for one attempt of a backup.
 #[must_use]
 pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupSource<'_>) -> Value {
     let name = backup.metadata.name.as_deref().unwrap_or_default();
@@ -169,8 +170,8 @@ pub fn restore_pod_name(identity: &Identity) -> String {
     format!("{}-restore", identity.name)
 }
 
-/// The pod that makes the data dir of the first member out of a backup: ours fetches it, etcd's own `etcdutl`
-/// does the rest, in the image that the member will run.
+/// Renders the pod that creates the first member's data directory from a backup. The agent downloads the snapshot, and
+/// `etcdutl` from the member's image restores it.
 #[must_use]
 pub fn restore_pod(
     desired: &Desired,
@@ -208,7 +209,7 @@ pub fn restore_pod(
         metadata["annotations"][key] = json!(value);
     }
     metadata["annotations"][PEER_URL] = json!(identity.peer_url(0));
-    // `kubectl logs` would else ask the container that waits for this one.
+    // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT);
     let mut spec = spec(user, &from.store);
     let affinity = template::affinity_of_first(user, &labels, &identity.labels());
@@ -238,7 +239,8 @@ pub fn restore_pod(
     identified(pod, &from.store)
 }
 
-/// Copies a data dir into the staging folder: etcd writes where it reads.
+/// Renders the container that copies a data directory into the staging volume, because etcd modifies the directory that
+/// it opens.
 fn copy(image: &str, from: &RestoreSource, resources: Value) -> Value {
     let store = json!(from.store).to_string();
     let arguments = words(["agent", "copy", "--store", &store, "--folder", &from.backup]);
@@ -247,11 +249,11 @@ fn copy(image: &str, from: &RestoreSource, resources: Value) -> Value {
     copy
 }
 
-/// What a container asks for that reads a data dir.
+/// The resource requests of the temporary etcd that serves a copied data directory.
 const LITTLE: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-/// An etcd that reads the copy with its log, and serves it beside the containers that follow. A proxy that leads nowhere
-/// keeps it from members whose addresses are in that log: they may run.
+/// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. A dead
+/// proxy keeps it from dialing the members named in that WAL, which may still be running.
 fn reader(desired: &Desired, size: Option<i64>) -> Value {
     let (clients, peers) = (COPY_PORT, COPY_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));
@@ -264,13 +266,13 @@ fn reader(desired: &Desired, size: Option<i64>) -> Value {
         format!("--listen-peer-urls={peers}"),
         format!("--initial-advertise-peer-urls={peers}"),
         format!("--initial-cluster=copy={peers}"),
-        // An alarm that it raised would be in the snapshot.
+        // Disable the quota, because a `NOSPACE` alarm would end up in the snapshot.
         "--quota-backend-bytes=-1".to_owned(),
     ];
     let proxies =
         super::seed_pod::NO_ROUTE.map(|(name, value)| json!({"name": name, "value": value}));
     let mut resources = with_room(&desired.resources, size);
-    // It runs beside the container that restores, which asks for as much as a member already.
+    // It runs alongside the restore container, which already requests as much as a member.
     let requests = resources.requests.get_or_insert_default();
     requests.retain(|name, _| name == "ephemeral-storage");
     requests.extend(LITTLE.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))));
@@ -288,7 +290,7 @@ fn reader(desired: &Desired, size: Option<i64>) -> Value {
     })
 }
 
-/// The same pod, for nodes that pull the operator's image at other times than Kubernetes has them do by itself.
+/// Sets `imagePullPolicy`, if given, on the containers that run the operator's image.
 #[must_use]
 pub fn pulled(mut pod: Value, policy: Option<&str>) -> Value {
     let Some(policy) = policy else { return pod };
@@ -325,7 +327,7 @@ fn fetch_arguments(
     } else if from.is_file {
         words(["--file", &from.backup]).into_iter()
     } else {
-        // A moment is no name in the store, but the volume is known by it.
+        // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
         match from.backup.starts_with(MARK) {
             true => words(["--cluster", &from.cluster, "--from", LATEST, "--named", &from.backup])
                 .into_iter(),
@@ -345,13 +347,13 @@ fn fetch_arguments(
     if let Some(to) = from.to {
         arguments.extend(words(["--to", &to.to_string()]));
     }
-    // What comes is built on the backup before it.
+    // The restore replays the log on top of an earlier backup.
     if from.through_log {
         arguments.extend(words(["--named", &from.backup]));
     }
-    // Higher than any revision that clients may have seen, whatever was restored before: no etcd writes ten thousand times
-    // a second for long. In 14 digits, since Lua's JSON has no more, and a watch from a rounded revision misses changes. In
-    // a drill revisions are compared.
+    // Start above any revision that clients may have seen, even after earlier restores: no etcd sustains 10,000 writes
+    // per second. The value has 14 digits because Lua's JSON rounds longer ones, and a watch from a rounded revision
+    // misses events. Drills keep the exact revision, because they compare it.
     if !from.exact {
         let begin_at = (now.as_microsecond() / 100).to_string();
         arguments.extend(words(["--begin-at", &begin_at]));
@@ -398,7 +400,7 @@ pub(super) fn labels<const N: usize>(
         ("app.kubernetes.io/name", what),
         (INSTANCE, cluster),
         ("app.kubernetes.io/managed-by", "etcd-operator"),
-        // A copy would do its work once more.
+        // A pod restored by Velero would repeat its work.
         (NOT_COPIED, "true"),
     ];
     let all = common.into_iter().chain(more);
@@ -465,7 +467,7 @@ pub(super) fn container(
     })
 }
 
-/// Kubernetes reads `$(NAME)` as a variable, and `$$` as a dollar sign.
+/// Escapes `$` as `$$`, so that Kubernetes does not expand `$(NAME)` as a variable.
 fn literal(text: &str) -> String {
     text.replace('$', "$$")
 }

@@ -1,8 +1,7 @@
-//! What pods that make and fetch backups have of what the user says of members.
+//! Derives the labels, annotations, affinity and resources of agent pods from the members' pod template.
 //!
-//! Owns: labels, annotations, affinity and resources, as far as they are handed on.
-//! Always holds: no such pod is taken for a member. It has the labels that a policy or a mesh may ask for, and never
-//! is ready, so that Services by which users find members send nobody to it.
+//! Invariants: an agent pod is never mistaken for a member. It has the labels that a policy or service mesh may
+//! require, but never becomes ready while a Service for the members could select it.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +17,10 @@ use crate::{api::PodTemplate, quantity::larger};
 
 type Labels = BTreeMap<String, String>;
 
-/// A condition that nobody ever sets: a pod that waits for it is never ready.
+/// A readiness gate condition that is never set, so that the pod never becomes ready.
 const GATE: &str = "etcd.etcd.io/member";
 
-/// Prefix of labels by which the operator finds its pods.
+/// The prefix of the labels by which the operator finds its pods.
 const OURS: &str = "etcd.etcd.io/";
 
 const DISK: &str = "ephemeral-storage";
@@ -30,17 +29,19 @@ pub(super) fn never_ready() -> Value {
     json!([{"conditionType": GATE}])
 }
 
-/// The user's labels, for a pod that stands where the first member will.
+/// Returns all of the user's pod labels, overridden by `own`.
 pub(super) fn labels(template: &PodTemplate, own: Labels) -> Labels {
     let mut labels = template.metadata.labels.clone();
     labels.extend(own);
     labels
 }
 
-/// The same for one that runs beside members: only what a mesh or a policy may ask for. By a label such as `app`, a
-/// disruption budget of the user's would count it as a member that is never ready, and allow no drain.
-/// Nor has it any by which members keep apart, our own among them: it would find no node where each has a member, and a
-/// member that comes back none where it is.
+/// Returns the labels for a pod that runs alongside the members.
+///
+/// Of the user's labels, only those that a mesh or policy may require are kept. With a label such as `app`, the user's
+/// PodDisruptionBudget would count the pod as an unready member and block drains. Labels that the members'
+/// anti-affinity selects are dropped too, even the operator's own, or the pod and the members would keep each other off
+/// their nodes.
 pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels) -> Labels {
     let mut beside = template.metadata.labels.clone();
     beside.retain(|key, _| is_asked_for(key));
@@ -49,7 +50,7 @@ pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels
     let all = labels(template, own);
     for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OURS)) {
         let mut other = beside.clone();
-        // A selector may also want a label not to be there.
+        // A selector may also match the absence of a label.
         if other.remove(key).is_none() {
             other.insert(key.clone(), value.clone());
         }
@@ -60,7 +61,8 @@ pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels
     beside
 }
 
-/// A function that counts the selectors in the members' affinity and spread constraints that match a set of labels.
+/// Returns a function that counts the selectors in the members' affinity and spread constraints that match a set of
+/// labels.
 fn scheduling_matches(
     template: &PodTemplate,
     member: &Labels,
@@ -71,8 +73,8 @@ fn scheduling_matches(
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
-/// The labels of a pod that becomes ready: none by which a Service of the user may select members. `None` if the members'
-/// anti-affinity would then keep the pod off their nodes.
+/// Returns the labels for a pod that may become ready, without any that a user's Service could select members by.
+/// Returns `None` if the members' anti-affinity would then keep the pod off their nodes.
 pub(super) fn labels_apart(template: &PodTemplate, own: Labels, member: &Labels) -> Option<Labels> {
     let beside = labels_beside(template, own.clone(), member);
     let mut apart = beside.clone();
@@ -81,19 +83,20 @@ pub(super) fn labels_apart(template: &PodTemplate, own: Labels, member: &Labels)
     (selected(&apart) <= selected(&beside)).then_some(apart)
 }
 
-/// Whether a label tells a service mesh how to treat a pod.
+/// Whether a label configures how a service mesh treats a pod.
 pub(crate) fn is_mesh_label(key: &str) -> bool {
     key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
 }
 
-/// Tools that read labels have them begin with their domain. These two are of labels that all sorts of objects have, to
-/// be selected by.
+/// Whether a label is meant for a tool, judging by its domain prefix. `app.kubernetes.io` and `helm.sh` do not count,
+/// because they are general-purpose selector labels.
 fn is_asked_for(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
 }
 
-/// All selectors of pods in a part of a member's pod, as they are for this member.
+/// Collects all label selectors in a part of a pod spec, resolving `matchLabelKeys` and `mismatchLabelKeys` with the
+/// member's labels.
 fn selectors_in(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
     let selector = part.get("labelSelector").cloned();
     let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
@@ -116,10 +119,10 @@ fn selectors_in(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
     }
 }
 
-/// Domains of annotations that have members scraped, or commands run in them when volumes are copied.
+/// The domains of annotations that apply only to members: metrics scraping and volume backup hooks.
 const FOR_MEMBERS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
 
-/// The user's annotations, without those that speak of a member's container, its ports or its data.
+/// Returns the user's pod annotations, except those about a member's container, ports or data.
 pub(super) fn annotations(template: &PodTemplate) -> impl Iterator<Item = (&String, &String)> {
     let of_members = |key: &str| {
         let (domain, name) = key.split_once('/').unwrap_or_default();
@@ -134,9 +137,8 @@ pub(super) fn annotations(template: &PodTemplate) -> impl Iterator<Item = (&Stri
     all.filter(move |(key, _)| !of_members(key))
 }
 
-/// The affinity of the pod that is the first to use a member's volume: where it runs, the volume is made, and the
-/// member has to run there too. What members want of each other says nothing of where the first one goes, and this
-/// pod could not meet it.
+/// Returns the affinity of the restore pod. It keeps the member's constraints, because the volume is provisioned where
+/// the pod runs. Required affinity to other members is dropped, because none exists yet.
 pub(super) fn affinity_of_first(
     template: &PodTemplate,
     own: &Labels,
@@ -157,8 +159,8 @@ pub(super) fn affinity_of_first(
     Some(affinity)
 }
 
-/// Prefers the nodes that members may run on. It must not ask for more: the volume that a backup goes to may be
-/// elsewhere.
+/// Turns the members' required node affinity into a preference. It cannot be required, because the backup volume may be
+/// on another node.
 pub(super) fn affinity_beside(template: &PodTemplate) -> Option<Value> {
     let nodes = template.affinity.as_ref()?.node_affinity.as_ref()?;
     let required = nodes.required_during_scheduling_ignored_during_execution.as_ref()?;
@@ -168,9 +170,8 @@ pub(super) fn affinity_beside(template: &PodTemplate) -> Option<Value> {
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}))
 }
 
-/// What a container gets that has a snapshot on its way: as much as a member. A LimitRange that lets members in
-/// compares requests with its least amounts and with limits, container by container. Where only a limit is given,
-/// Kubernetes requests as much for members.
+/// Returns the resources of an agent container: the same as a member's, so that a LimitRange that admits members admits
+/// it too. As in Kubernetes, a missing request defaults to the limit.
 pub(super) fn resources(members: &ResourceRequirements) -> Value {
     let limits = members.limits.clone().unwrap_or_default();
     let requests = members.requests.clone().unwrap_or_default();
@@ -185,7 +186,8 @@ pub(super) fn resources(members: &ResourceRequirements) -> Value {
     json!({"requests": wanted.collect::<BTreeMap<_, _>>(), "limits": limits})
 }
 
-/// The same pod without requests that members do not have: of the usual ones, a namespace may have its own idea.
+/// Returns the pod without the default CPU and memory requests that members do not have, so that the namespace's own
+/// defaults apply. Returns `None` if there are none.
 pub(crate) fn asking_like_members(pod: &Value, members: &ResourceRequirements) -> Option<Value> {
     let own = [&members.requests, &members.limits].map(|it| it.iter().flatten());
     let own: Vec<_> = own.into_iter().flatten().map(|(name, _)| name).collect();
@@ -201,10 +203,11 @@ pub(crate) fn asking_like_members(pod: &Value, members: &ResourceRequirements) -
     (!usual.is_empty()).then_some(pod)
 }
 
-/// The resources of members, with room on the node's disk for a snapshot of this size. Their own limit there is made
-/// for less, and a pod that exceeds it is evicted each time. Where members say nothing of it, neither does this: there
-/// are nodes that do not count it, on which no pod may request any, and namespaces with a limit of their own, which no
-/// request may exceed.
+/// Returns the members' resources, with enough ephemeral storage for a snapshot of the given size. The members' own
+/// limit would get the pod evicted.
+///
+/// Nothing is added if the members specify no ephemeral storage: some nodes do not track it and reject any request, and
+/// a namespace may have a limit that the request would exceed.
 #[must_use]
 pub fn with_room(members: &ResourceRequirements, snapshot: Option<i64>) -> ResourceRequirements {
     let mut resources = members.clone();
@@ -217,7 +220,7 @@ pub fn with_room(members: &ResourceRequirements, snapshot: Option<i64>) -> Resou
     let amount = |bytes: i64| Quantity(bytes.to_string());
     let least = amount(snapshot + snapshot / 10);
     let request = request.map_or(least.clone(), |it| larger(&it, &least).clone());
-    // The database may grow meanwhile.
+    // The database may grow in the meantime.
     let most = amount(snapshot * 3 + (64 << 20));
     let most = limit.map_or(most.clone(), |it| larger(&it, &most).clone());
     limits.insert(DISK.to_owned(), larger(&most, &request).clone());

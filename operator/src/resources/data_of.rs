@@ -1,28 +1,26 @@
-//! Whose data a volume has, as its claim says.
-//!
-//! Owns: the annotation, and how it is written and read.
-//! Always holds: it names all that a cluster needs to go on with the volume when its EtcdCluster is gone.
+//! The PVC annotation that records which member's data a volume holds. It has everything that a new cluster needs to
+//! adopt the volume after its EtcdCluster is deleted.
 
 use std::{fmt, str::FromStr};
 
-/// The annotation of a claim that says it.
+/// The PVC annotation that records which member's data the volume holds.
 pub(crate) const DATA_OF: &str = "etcd.etcd.io/member";
 
-/// How members are marked that reach each other over TLS.
+/// The suffix of the annotation value if the cluster uses peer TLS.
 const OVER_TLS: &str = "tls";
 
-/// A member of a cluster.
+/// The member whose data a volume holds, as recorded in an annotation on its PVC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataOf {
-    /// ID of the cluster in hexadecimal.
+    /// The etcd cluster ID in hexadecimal.
     pub cluster: String,
-    /// That of the member; the folder on the volume is named after it.
+    /// The member ID in hexadecimal, which is also the name of the data directory.
     pub member: String,
-    /// UID of the claim: a copy of it has another one, and copies of different times do not belong together.
+    /// The UID of the original PVC. Used to detect copies, which may have been taken at different times.
     pub claim: String,
-    /// Version of etcd that the member ran.
+    /// The etcd version that the member ran.
     pub version: String,
-    /// Whether the members reach each other over TLS.
+    /// Whether the cluster uses peer TLS.
     pub over_tls: bool,
 }
 
@@ -34,9 +32,9 @@ impl fmt::Display for DataOf {
     }
 }
 
-/// A text that names no member.
+/// The error for a malformed member annotation on a PVC.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} names no member of a cluster")]
+#[error("{0:?} is not a valid member annotation")]
 pub struct NoMember(String);
 
 impl FromStr for DataOf {

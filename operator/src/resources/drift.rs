@@ -1,22 +1,20 @@
-//! Whether a live object still says all that it should.
-//!
-//! Owns: the comparison that saves a write when nothing has changed, and finds edits by hand.
-//! Always holds: fields that others set and that we do not speak of are no drift.
+//! Detects drift between a live object and the desired one, to skip needless writes and to find manual edits. Fields
+//! that the operator does not set are not drift.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Map, Value};
 
 use crate::quantity;
 
-/// Whether `live` says all that it should, and opens no port of a NetworkPolicy to others besides: there, what is left
-/// out has a meaning.
+/// Whether `live` has every field of `wanted`. NetworkPolicy ingress rules are compared in both directions, because an
+/// omitted field changes their meaning.
 #[must_use]
 pub fn says(live: &Value, wanted: &Value) -> bool {
     covers(live, wanted) && covers(&wanted["spec"]["ingress"], &live["spec"]["ingress"])
 }
 
-/// Whether `live` has every field of `wanted` with the same value. Maps may have more keys; lists
-/// must have the same length, since an extra container or port is a change of what was asked for.
+/// Whether `live` has every field of `wanted` with the same value. Maps may have extra keys. Lists must have the same
+/// length, because an extra container or port is drift.
 #[must_use]
 pub fn covers(live: &Value, wanted: &Value) -> bool {
     match (live, wanted) {
@@ -25,13 +23,13 @@ pub fn covers(live: &Value, wanted: &Value) -> bool {
             match (key.as_str(), live, wanted) {
                 // Servers that do not know the field drop it, and keep every volume.
                 ("persistentVolumeClaimRetentionPolicy", Value::Null, _) => true,
-                // Each key more selects less.
+                // Each extra key narrows a selector.
                 (
                     "selector" | "matchLabels" | "nodeSelector",
                     Value::Object(live),
                     Value::Object(wanted),
                 ) if live.len() != wanted.len() => false,
-                // An empty one selects everything.
+                // An empty selector matches everything, so it differs from a missing one.
                 ("namespaceSelector" | "podSelector", Value::Null, wanted) => wanted.is_null(),
                 (
                     "limits" | "requests" | "overhead",
@@ -53,8 +51,8 @@ pub fn covers(live: &Value, wanted: &Value) -> bool {
     }
 }
 
-/// Lists whose items the API server tells apart by fields (`x-kubernetes-list-map-keys`): an apply leaves those that it
-/// does not speak of. Of the two pairs for ports, an item has one.
+/// The merge keys of list fields (`x-kubernetes-list-map-keys`). Server-side apply keeps items of these lists that it
+/// does not mention. A port has either `port` or `containerPort`.
 const KEYED: [(&str, &[&str]); 11] = [
     ("containers", &["name"]),
     ("env", &["name"]),
@@ -69,7 +67,8 @@ const KEYED: [(&str, &[&str]); 11] = [
     ("volumes", &["name"]),
 ];
 
-/// The items of such a list that have the same keys as one of the others, with that one. None for other lists.
+/// Pairs each of `items` with the entry of `others` that has the same merge keys. Returns `None` if `list` has no merge
+/// keys.
 pub(crate) fn matched<'a>(
     list: &str,
     items: &'a Value,
@@ -82,7 +81,8 @@ pub(crate) fn matched<'a>(
     Some(items.iter().filter_map(pair).collect())
 }
 
-/// The live object without items that others have added to such lists, in the order in which they are wanted.
+/// Returns `live` without the items that other field managers added to keyed lists. The remaining items are in the
+/// order of `wanted`.
 #[must_use]
 pub fn without_added_items(live: &Value, wanted: &Value) -> Value {
     let (Value::Object(fields), Value::Object(_)) = (live, wanted) else {
@@ -101,7 +101,7 @@ pub fn without_added_items(live: &Value, wanted: &Value) -> Value {
     Value::Object(fields.collect())
 }
 
-/// The API server writes amounts in its own way: `1024Mi` is read back as `1Gi`.
+/// Compares maps of quantities by value, because the API server normalizes them: `1024Mi` is read back as `1Gi`.
 fn same_amounts(live: &Map<String, Value>, wanted: &Map<String, Value>) -> bool {
     wanted.iter().all(|(key, wanted)| same_amount(live.get(key).unwrap_or(&Value::Null), wanted))
 }
@@ -114,7 +114,8 @@ fn same_amount(live: &Value, wanted: &Value) -> bool {
     live == wanted || (amount(live).is_some() && amount(live) == amount(wanted))
 }
 
-/// Fields of a pod or a Service in which the API server reads 0 or `false` as "not set": their Go types are no pointers.
+/// Pod and Service fields in which the API server treats 0 or `false` as unset, because their Go types are not
+/// pointers.
 const UNSET_WHEN_ZERO: [&str; 11] = [
     "chapAuthDiscovery",
     "chapAuthSession",
@@ -129,7 +130,7 @@ const UNSET_WHEN_ZERO: [&str; 11] = [
     "timeoutSeconds",
 ];
 
-/// Maps in which an empty string is a value.
+/// Label maps, in which an empty string is a real value rather than an unset field.
 const LABEL_MAPS: [&str; 3] = ["matchLabels", "nodeSelector", "selector"];
 
 /// Removes the fields of a spec that the API server drops or replaces with a default. With them, the live object would

@@ -1,8 +1,7 @@
-//! The pod that stores every write of a cluster.
+//! Renders the log archiver pod, which streams every write to the backup store.
 //!
-//! Owns: how it is rendered, and telling whether the one that is there is still the right one.
-//! Always holds: it is started again whenever it ends, keeps nothing, and sees the store's credentials past the operator.
-//! No Service sends clients to it.
+//! Invariants: the pod always restarts and keeps no local state. It reads the store's credentials directly from the
+//! user's Secret. No Service routes clients to it.
 
 use std::collections::BTreeMap;
 
@@ -22,41 +21,41 @@ use crate::{
     identity::Identity,
 };
 
-/// The annotation with the hash of what the pod was made from.
+/// The annotation with the hash of the rendered pod, used to detect an outdated archiver.
 pub(crate) const MADE_FROM: &str = "etcd.etcd.io/made-from";
-/// Another one takes its place within seconds. The cluster autoscaler goes by this for pods without a controller.
+/// The annotation that lets the cluster autoscaler evict the pod. The operator recreates it within seconds.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
-/// Where it says how it is.
+/// The port of the log archiver's HTTP status endpoint.
 pub(crate) const PORT: u16 = 8080;
-/// What it asks for. It may use as much as a member.
+/// The log archiver's resource requests. Its limits are those of a member.
 const LITTLE: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-/// What such a pod is made from.
+/// The inputs for rendering the log archiver pod.
 pub struct FollowSource<'a> {
-    /// Image of the operator.
+    /// The operator's image, which contains the log archiver.
     pub image: &'a str,
     /// Environment variables besides the credentials.
     pub variables: &'a BTreeMap<String, String>,
-    /// Where backups go.
+    /// The cluster's `spec.backup`.
     pub options: &'a BackupOptions,
-    /// Whether every member is reached over TLS.
+    /// Whether every member serves TLS.
     pub over_tls: bool,
-    /// How often the cluster went on from a single member.
+    /// The number of quorum recoveries that the cluster has had.
     pub recoveries: u32,
 }
 
-/// Its name.
+/// Returns the name of the cluster's log archiver pod.
 #[must_use]
 pub fn follow_pod_name(identity: &Identity) -> String {
     format!("{}-follow", identity.name)
 }
 
-/// The prefix of the names of full backups that are made at this pod's request.
+/// Returns the name prefix of the full backups that the log archiver requests.
 pub(crate) fn log_backup_prefix(cluster: &str) -> String {
     format!("{cluster}-log-")
 }
 
-/// The pod; None where not every write is to be stored.
+/// Renders the log archiver pod. Returns `None` if continuous backup is disabled.
 #[must_use]
 pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {
     let (identity, store) = (&desired.identity, &from.options.store);
@@ -74,7 +73,7 @@ pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {
     let mut spec = spec(&desired.pod_template, store);
     spec["restartPolicy"] = json!("Always");
     spec["activeDeadlineSeconds"] = Value::Null;
-    // A node with a pod that has files on it is never drained without a word, nor taken away by an autoscaler.
+    // An `emptyDir` volume would block `kubectl drain` by default, and the cluster autoscaler too.
     without_staging(&mut container["volumeMounts"]);
     without_staging(&mut spec["volumes"]);
     spec["containers"] = json!([container]);
@@ -103,8 +102,8 @@ pub fn follow_pod(desired: &Desired, from: &FollowSource<'_>) -> Option<Value> {
     Some(pod)
 }
 
-/// Removes the readiness gate from `spec` if the pod can do without the labels by which a Service may select it. A pod that
-/// runs and is never ready fires `KubePodNotReady`.
+/// Returns the pod's labels, and removes the readiness gate from `spec` if no Service can select them. A running pod
+/// that is never ready fires the `KubePodNotReady` alert.
 fn choose_labels(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, own_labels(&desired.identity));
     let member = desired.identity.labels();
@@ -119,8 +118,8 @@ fn own_labels(identity: &Identity) -> BTreeMap<String, String> {
     labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
 }
 
-/// The same pod with the labels of a backup pod, for an admission policy that requires one of them. A Service may select
-/// it, so it never becomes ready. `None` if it has them already.
+/// Returns the pod with the labels of a backup pod added, for admission policies that require them. A Service may then
+/// select it, so it never becomes ready. Returns `None` if it already has them.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, own_labels(&desired.identity));
     let labels = template::labels_beside(&desired.pod_template, own, &identity.labels());
@@ -141,7 +140,7 @@ fn without_staging(named: &mut Value) {
     }
 }
 
-/// Hash of what a rendered one was made from.
+/// Returns the hash annotation of a rendered log archiver pod.
 pub(crate) fn made_from(pod: &Value) -> Option<String> {
     pod["metadata"]["annotations"][MADE_FROM].as_str().map(str::to_owned)
 }
@@ -181,7 +180,7 @@ mod tests {
         resources::agent_pod::restore_pod, validate::validate,
     };
 
-    /// The operator's command line, as far as pods use it.
+    /// The subset of the operator's command line that agent pods use.
     #[derive(Parser)]
     struct CommandLine {
         #[command(subcommand)]
@@ -212,16 +211,16 @@ mod tests {
         let inits = spec.init_containers.iter().flatten();
         let mut containers = inits.filter(|_| initial).chain(&spec.containers);
         let words = containers.next().and_then(|it| it.args.clone()).expect("arguments");
-        // The first word names the program's part for agents.
+        // The first argument, `agent`, takes the place of the program name.
         CommandLine::try_parse_from(words).expect("a command line").agent
     }
 
     #[test]
     fn a_follower_is_told_what_its_user_wants() {
         assert_eq!(pod(Value::Null, 0), None);
-        let rendered = pod(json!({"interval": "2s", "keep": "3d"}), 1).expect("it is wanted");
+        let rendered = pod(json!({"interval": "2s", "keep": "3d"}), 1).expect("an archiver pod");
         let read: Pod = serde_json::from_value(rendered.clone()).expect("a pod");
-        let Agent::Follow(job) = job(&read, false) else { panic!("another program") };
+        let Agent::Follow(job) = job(&read, false) else { panic!("unexpected subcommand") };
         assert_eq!(job.member, "demo-client.shop.svc.cluster.local");
         assert_eq!((job.interval, job.log_hours, job.recoveries), (2, Some(72), 1));
         assert_eq!(job.cluster.to_string(), "shop/demo/u1");
@@ -232,7 +231,7 @@ mod tests {
         let variables = spec.containers[0].env.iter().flatten().map(|it| it.name.as_str());
         let variables: Vec<&str> = variables.collect();
         assert!(["AWS_ACCESS_KEY_ID", "ETCD_CERT"].iter().all(|it| variables.contains(it)));
-        // Another one takes its place only where something has changed.
+        // The hash changes only when the inputs do.
         let again = |continuous, recoveries| made_from(&pod(continuous, recoveries).expect("one"));
         assert_eq!(again(json!({"interval": "2s", "keep": "3d"}), 1), made_from(&rendered));
         assert_ne!(again(json!({"interval": "3s", "keep": "3d"}), 1), made_from(&rendered));
@@ -252,7 +251,7 @@ mod tests {
         let now = "2026-12-20T06:00:00Z".parse().expect("a time");
         let pod = restore_pod(&desired, "operator", &BTreeMap::new(), &source, now);
         let pod = serde_json::from_value(pod).expect("a pod");
-        let Agent::Fetch(job) = job(&pod, true) else { panic!("another program") };
+        let Agent::Fetch(job) = job(&pod, true) else { panic!("unexpected subcommand") };
         assert_eq!((job.from.as_str(), job.by_name), ("latest", false));
         assert_eq!(job.to, Some(Moment::Revision(812_344)));
     }

@@ -1,17 +1,16 @@
-//! Finding out whether the members' image can restore a backup.
+//! An init container for the pre-restore backup pod that checks that the members' image contains `etcdutl`.
 //!
-//! Owns: the container that does it, in the pod that backs up what makes room for another backup.
-//! Always holds: it ends before that backup is made, so nobody is stopped for an image without `etcdutl`, as that of
-//! Kubernetes is.
+//! It runs before that backup, so no member is stopped for a restore that cannot work, as with Kubernetes' own etcd
+//! image.
 
 use serde_json::{Value, json};
 
 use super::{agent_pod::ETCDUTL, pod::confined};
 
-/// Name of the container.
+/// The name of the init container that checks for `etcdutl`.
 pub(crate) const IMAGE_CHECK: &str = "etcdutl";
 
-/// Has a pod of a backup run etcd's own program first.
+/// Adds an init container that runs `etcdutl version` from `image` to a backup pod.
 pub(crate) fn check_image(pod: &mut Value, image: &str) {
     let spec = &mut pod["spec"];
     let resources = spec["containers"][0]["resources"].clone();

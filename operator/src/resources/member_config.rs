@@ -1,14 +1,13 @@
-//! Configuration files of the members, so that the official image runs as it is: no shell, no
-//! init script, no sidecar.
+//! Renders the members' etcd configuration files, so that the official image runs without a shell, init script or
+//! sidecar.
 //!
-//! Owns: the content of each file.
-//! Always holds: `initial-cluster-state: new` appears only in files made by [`bootstrap_files`], and
-//! `force-new-cluster` only in those made by [`forced_file`]; the data dir is named after the
-//! member's ID. etcd reads the `initial-*` settings only while its data dir is empty (etcd docs,
-//! "Configuration options"). A member that has started once is given nobody to join: with its data
-//! it needs nobody, and without it it must not come back under its old identity, since it would
-//! have forgotten what it promised (Raft 5.2, persistent state). etcd then exits and says so.
-//! Deliberately does not know: which members exist; it is told.
+//! Invariants:
+//! - Only [`bootstrap_files`] writes `initial-cluster-state: new`, and only [`force_new_cluster_file`] writes
+//!   `force-new-cluster`.
+//! - The data directory is named after the member ID.
+//! - A member that has started once lists only itself in `initial-cluster`. etcd reads the `initial-*` settings only
+//!   while its data directory is empty (etcd docs, "Configuration options"). So a member that lost its data exits with
+//!   an error instead of rejoining under its old ID without its persistent state (Raft 5.2).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,14 +22,14 @@ use crate::{
 const EXISTING: &str = "initial-cluster-state: existing";
 const NEW: &str = "initial-cluster-state: new";
 const FORCE: &str = "force-new-cluster: true";
-/// A switch that is neither on nor off: every release of etcd ends there, before it has looked at its data. A user's own
-/// line for it beside this one is refused as well.
+/// The line that fences a member. It is an invalid boolean, so every etcd release exits before it touches its data,
+/// even if the user sets the same option.
 const STOPPED: &str = "strict-reconfig-check: stopped by its user";
-/// A comment, to etcd.
+/// The prefix of a YAML comment that records the UID of the member's previous pod.
 const EARLIER_POD: &str = "# in place of pod";
 
-/// Files with which the first members bootstrap the cluster themselves. The operator writes them only to finish a bootstrap
-/// that an earlier release has started.
+/// Renders files with which the initial members bootstrap the cluster themselves. Used only to finish a bootstrap that
+/// an earlier release started.
 #[must_use]
 pub fn bootstrap_files(
     desired: &Desired,
@@ -39,7 +38,7 @@ pub fn bootstrap_files(
     files_with(NEW, desired, members, &BTreeSet::new(), &[])
 }
 
-/// Files for the members of a cluster that exists, of whom some have started.
+/// Renders the files for the members of an existing cluster. `started` holds the ordinals that have started before.
 #[must_use]
 pub fn files(
     desired: &Desired,
@@ -49,7 +48,8 @@ pub fn files(
     files_with(EXISTING, desired, members, started, &[])
 }
 
-/// The same beside members that somebody else runs. etcd compares URLs, so these go by their IDs: names may be the same.
+/// Renders the files for a cluster that also has external members. Those are listed by ID, because names may clash and
+/// etcd compares only URLs.
 #[must_use]
 pub fn files_beside(
     desired: &Desired,
@@ -84,14 +84,14 @@ fn files_with(
     members.iter().map(file).collect()
 }
 
-/// The file of a member that has started once.
+/// Renders the file of a member that has started before.
 #[must_use]
 pub fn started_file(desired: &Desired, ordinal: u32, id: u64) -> String {
     Files::of(desired).of_started(ordinal, id)
 }
 
-/// The one file with which a survivor starts as a cluster of its own. The name says so, and etcd
-/// shows it in the membership for as long as the process runs that read this file.
+/// Renders the file with which a surviving member starts with `force-new-cluster`. The member gets a recovery name,
+/// which etcd shows in the membership while a process with this file runs.
 #[must_use]
 pub fn forced_file(
     desired: &Desired,
@@ -106,8 +106,8 @@ pub fn forced_file(
     [(file_name(identity, ordinal), file)].into()
 }
 
-/// The same files with a note of the pod that ran before them: one that serves nobody cannot be asked
-/// with which file it was started.
+/// Appends a comment with the previous pod's UID to each file, because a member that serves nothing cannot be asked
+/// which file it started with.
 #[must_use]
 pub fn in_place_of(mut files: BTreeMap<String, String>, pod: &str) -> BTreeMap<String, String> {
     for file in files.values_mut() {
@@ -116,13 +116,13 @@ pub fn in_place_of(mut files: BTreeMap<String, String>, pod: &str) -> BTreeMap<S
     files
 }
 
-/// The same file for a member that is not to start.
+/// Returns the file with the line added that keeps its member from starting.
 #[must_use]
 pub fn stopped(file: &str) -> String {
     format!("{}{STOPPED}\n", started_again(file))
 }
 
-/// The same file for one that is.
+/// Returns the file without the line that keeps its member from starting.
 #[must_use]
 pub fn started_again(file: &str) -> String {
     file.replace(&format!("{STOPPED}\n"), "")
@@ -134,20 +134,20 @@ pub fn is_stopped(file: &str) -> bool {
     file.lines().any(|line| line == STOPPED)
 }
 
-/// The UID of the pod that such a note names.
+/// Returns the previous pod's UID, as recorded by [`with_previous_pod`].
 #[must_use]
 pub fn earlier_pod(file: &str) -> Option<&str> {
     setting(file, EARLIER_POD)
 }
 
-/// The same file for a cluster that has begun.
+/// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
 pub fn joining(file: &str) -> String {
     file.replace(NEW, EXISTING)
 }
 
-/// The same file with the settings that are wanted now; who its member is, and whom it joins, stays. None for one
-/// that does not say so.
+/// Renders the file again with the desired settings, keeping its member identity and `initial-cluster`. Returns `None`
+/// if the file lacks those.
 #[must_use]
 pub fn with_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
     let (name, id) = (member_name(file)?, member_id(file)?);
@@ -161,7 +161,7 @@ pub fn with_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<Stri
     })
 }
 
-/// What a file says of its member, and whom it joins. The rest is how it is set up.
+/// The configuration keys for a member's identity and initial cluster. All other keys are settings.
 const OF_THE_MEMBER: [&str; 6] = [
     "name",
     "data-dir",
@@ -171,7 +171,7 @@ const OF_THE_MEMBER: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// The same files with the settings of the `live` ones, for members whose pod template stays as it is.
+/// Returns `files` with the settings of the `live` files, for members whose pod template is not being updated.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,
@@ -210,25 +210,25 @@ pub fn file_name(identity: &Identity, ordinal: u32) -> String {
     format!("{}.yaml", identity.member(ordinal))
 }
 
-/// Whose file this is, by its name.
+/// Returns the ordinal of the member that a file name belongs to.
 #[must_use]
 pub fn ordinal_of_file(identity: &Identity, name: &str) -> Option<u32> {
     identity.ordinal_of_name(name.strip_suffix(".yaml")?)
 }
 
-/// Whether a file belongs to a cluster that exists.
+/// Whether a file has `initial-cluster-state: existing`.
 #[must_use]
 pub fn joins_existing(file: &str) -> bool {
     file.lines().any(|line| line == EXISTING)
 }
 
-/// Whether a file makes the member that reads it a cluster of its own.
+/// Whether a file has `force-new-cluster: true`.
 #[must_use]
 pub fn forces_new_cluster(file: &str) -> bool {
     file.lines().any(|line| line == FORCE)
 }
 
-/// The ID of the member that a file is for, read from the name of its data dir.
+/// Returns the member ID in a file, taken from the name of its data directory.
 #[must_use]
 pub fn member_id(file: &str) -> Option<u64> {
     let dir = setting(file, "data-dir")?;
@@ -236,13 +236,13 @@ pub fn member_id(file: &str) -> Option<u64> {
     u64::from_str_radix(id, 16).ok()
 }
 
-/// Where the others reach the member that a file is for.
+/// Returns the advertised peer URL in a file.
 #[must_use]
 pub fn peer_url(file: &str) -> Option<&str> {
     setting(file, "initial-advertise-peer-urls")
 }
 
-/// The name that a file gives to its member.
+/// Returns the member name in a file.
 #[must_use]
 pub fn member_name(file: &str) -> Option<&str> {
     setting(file, "name")
@@ -261,11 +261,10 @@ pub(super) fn initial_cluster(
     ordinals.into_iter().map(entry).collect::<Vec<_>>().join(",")
 }
 
-/// The lines that are the same for every member and take effect with its next start.
+/// Renders the configuration lines that all members share. They take effect at a member's next start.
 ///
-/// The limit of learners is there from the beginning, also for 3.5, which reads past what it does
-/// not know. Each member judges by its own limit whether a learner was added: after an upgrade in
-/// which one member started with an older file, they would disagree on the membership for ever
+/// `max-learners` is always written, even for 3.5, which ignores unknown keys. Each member validates a new learner
+/// against its own limit, so one that was upgraded with an older file would disagree on the membership permanently
 /// (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
 pub(super) fn settings(desired: &Desired) -> String {
     let learners = ("max-learners", desired.defaults.learners().to_string());
@@ -282,9 +281,11 @@ pub(super) fn settings(desired: &Desired) -> String {
         .collect()
 }
 
-/// A feature gate from 3.6 on, which refuses a file that has both. etcd raises an alarm for the member that differs
-/// from a majority; its other check, at the start of a member, only tells that two of them differ, and would keep a
-/// sound one from starting beside a corrupt one.
+/// Returns the setting for etcd's compact hash check: a flag before 3.6, and a feature gate from 3.6 on, which rejects
+/// a file with both.
+///
+/// This check raises an alarm for the member that differs from the majority. etcd's startup check only detects that two
+/// members differ, and would keep a healthy member from starting next to a corrupt one.
 fn compact_hash_check(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
     let is_on = is_on && desired.version.compares_soundly();
@@ -295,7 +296,7 @@ fn compact_hash_check(desired: &Desired) -> Option<(&'static str, String)> {
     })
 }
 
-/// One line has all feature gates.
+/// Merges the compact hash check and the user's feature gates into one `feature-gates` setting.
 fn with_gates(
     check: Option<(&'static str, String)>,
     gates: Vec<String>,
@@ -307,7 +308,7 @@ fn with_gates(
     Some(("feature-gates", check.into_iter().chain(gates).collect::<Vec<_>>().join(",")))
 }
 
-/// What the files of one cluster have in common.
+/// Renders the members' configuration files from the settings that they share.
 struct Files<'a> {
     desired: &'a Desired,
     settings: String,

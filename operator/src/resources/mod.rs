@@ -1,7 +1,6 @@
-//! Kubernetes objects as they should be.
+//! Renders the Kubernetes objects of a cluster.
 //!
-//! Owns: rendering. Everything here is a pure function of what is wanted and what was decided.
-//! Always holds: nothing is read, nothing is written; the same input gives the same bytes.
+//! Invariants: rendering is a pure function of the desired state and the plan. The same input gives the same bytes.
 
 mod agent_identity;
 pub(crate) mod agent_keys;
@@ -28,10 +27,10 @@ use serde_json::{Value, json};
 
 use crate::{api::PodMetadata, desired::Desired};
 
-/// Name under which the operator owns fields.
+/// The operator's field manager name for server-side apply.
 pub const FIELD_MANAGER: &str = "etcd-operator";
 
-/// Metadata of an object that belongs to the cluster and goes with it.
+/// Returns the metadata of an object that the cluster owns and that is garbage collected with it.
 pub(crate) fn metadata(desired: &Desired, name: &str) -> Value {
     let identity = &desired.identity;
     json!({
@@ -42,7 +41,7 @@ pub(crate) fn metadata(desired: &Desired, name: &str) -> Value {
     })
 }
 
-/// Adds what a user wants at an object. The operator's own keys are reserved.
+/// Adds the user's labels and annotations to `metadata`. The operator's own keys are reserved.
 pub(crate) fn add(metadata: &mut Value, user: &PodMetadata) {
     for (field, more) in [("labels", &user.labels), ("annotations", &user.annotations)] {
         for (key, value) in more {
@@ -51,18 +50,17 @@ pub(crate) fn add(metadata: &mut Value, user: &PodMetadata) {
     }
 }
 
-/// The label by which Velero leaves an object out. A copy of a namespace with the members' configuration in
-/// it would start them a second time, on copies of their volumes, and they would join the cluster that they
-/// were copied from: their data tells them where it is.
+/// The label that excludes an object from Velero backups. Restoring the members' configuration into a copy of the
+/// namespace would start duplicate members, whose copied data would connect them to the original cluster.
 const NOT_COPIED: &str = "velero.io/exclude-from-backup";
 
-/// The annotation of a cluster that began with other defaults than those of etcd.
+/// The annotation that records the set of defaults that a cluster was created with, if they are not etcd's own.
 pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
-/// The annotation of a StatefulSet with the spec that its cluster follows.
+/// The StatefulSet annotation that holds the cluster's last valid spec.
 pub(crate) const FOLLOWED_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
-/// The same for objects without which no member starts.
+/// Returns the metadata of an object that members need to start. Such objects are excluded from Velero backups.
 pub(crate) fn metadata_of_members(desired: &Desired, name: &str) -> Value {
     let mut metadata = metadata(desired, name);
     metadata["labels"][NOT_COPIED] = json!("true");
@@ -72,12 +70,12 @@ pub(crate) fn metadata_of_members(desired: &Desired, name: &str) -> Value {
     metadata
 }
 
-/// The change of annotations alone, of exactly the object that was seen.
+/// Returns a patch that changes only annotations, with the observed UID and `resourceVersion` as preconditions.
 pub(crate) fn annotated(uid: impl Serialize, revision: impl Serialize, with: Value) -> Value {
     json!({"metadata": {"uid": uid, "resourceVersion": revision, "annotations": with}})
 }
 
-/// The reference by which Kubernetes deletes an object with its cluster.
+/// Returns the owner reference through which Kubernetes deletes an object with its EtcdCluster.
 pub(crate) fn owner(desired: &Desired) -> Value {
     json!({
         "apiVersion": "etcd.etcd.io/v1alpha1",
@@ -100,9 +98,10 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
     })
 }
 
-/// The budget that keeps voluntary evictions from costing quorum. `voters` is the larger of live
-/// and wanted, so that a cluster that shrinks is protected until it has shrunk. One or two members cannot
-/// move without an outage: a budget that forbade it would only have drains of their nodes never end.
+/// Renders the PodDisruptionBudget that keeps evictions from breaking quorum.
+///
+/// `voters` is the larger of the current and desired counts, so that a shrinking cluster stays protected. With one or
+/// two members, one eviction is allowed despite the outage, because node drains would otherwise never finish.
 #[must_use]
 pub fn budget(desired: &Desired, voters: u32) -> Value {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);

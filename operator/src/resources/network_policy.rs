@@ -1,8 +1,7 @@
-//! The NetworkPolicy of a cluster.
+//! Renders the NetworkPolicy of a cluster.
 //!
-//! Owns: which ports are open to whom.
-//! Always holds: members reach each other, and the operator and its pods reach them. Ports that are not etcd's stay
-//! open: a service mesh may have some, and whoever leaves a port of a pod out of a policy closes it.
+//! Invariants: members can reach each other, and the operator and its agent pods can reach them. Ports that etcd does
+//! not use stay open explicitly, because a service mesh may need them and a policy closes every port that it omits.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde_json::{Value, json};
@@ -17,7 +16,7 @@ use crate::{
     identity::{CLIENT_PORT, METRICS_PORT, PEER_PORT, SECURE_PEER_PORT},
 };
 
-/// Who may open connections to members.
+/// Renders the NetworkPolicy that restricts incoming connections to the members.
 #[must_use]
 pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Value {
     let identity = &desired.identity;
@@ -31,7 +30,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     let peers = [port(PEER_PORT), port(SECURE_PEER_PORT)];
     let rules = [
         match desired.has_others {
-            // Wherever they are.
+            // External members may connect from anywhere.
             true => json!({"ports": peers}),
             false => json!({"from": [members], "ports": peers}),
         },
@@ -51,7 +50,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     })
 }
 
-/// Those, the operator wherever it runs, and its pods for backups.
+/// Returns the given peers plus the operator, in any namespace, and its agent pods.
 fn besides_the_operator(others: &[NetworkPolicyPeer]) -> Vec<Value> {
     let mut all = vec![
         json!({
@@ -59,7 +58,7 @@ fn besides_the_operator(others: &[NetworkPolicyPeer]) -> Vec<Value> {
             "podSelector": {"matchLabels": {"app.kubernetes.io/name": "etcd-operator"}},
         }),
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/managed-by": "etcd-operator"}}}),
-        // Without that label where members have to keep away from it.
+        // Agent pods lack the `managed-by` label if the members' anti-affinity selects it.
         json!({"podSelector": {"matchExpressions": [{"key": BACKUP_LABEL, "operator": "Exists"}]}}),
         json!({"podSelector": {"matchExpressions": [{"key": CLUSTER_LABEL, "operator": "Exists"}]}}),
     ];

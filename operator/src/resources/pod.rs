@@ -1,10 +1,8 @@
-//! The pod of a member, and the hash by which an outdated one is recognised.
+//! Renders the members' pod template, and the hash that identifies outdated pods.
 //!
-//! Owns: the pod template.
-//! Always holds: liveness never depends on quorum (else one slow election restarts every member)
-//! nor on the database having room; the image runs unmodified, as an ordinary user, on a read-only
-//! root file system; what the user says of pods never overrides what makes them members.
-//! Deliberately does not know: which member the pod will be.
+//! Invariants: liveness depends neither on quorum (one slow election would restart every member) nor on free database
+//! space. The image runs unmodified, as non-root, on a read-only root file system. The user's pod template never
+//! overrides what makes a pod a member.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -26,16 +24,16 @@ use crate::{
     quantity,
 };
 
-/// Name of the container in the pod.
+/// The name of the etcd container in a member's pod.
 pub const CONTAINER: &str = "etcd";
 
-/// The annotation that tells what a pod was made from.
+/// The pod annotation with the hash of the template and settings that the pod was created from.
 pub const TEMPLATE_HASH: &str = "etcd.etcd.io/template-hash";
 
-/// The annotation that has the kubelet look at a pod again.
+/// The pod annotation that the operator sets to make the kubelet sync the pod again.
 pub(crate) const RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
-/// The change that sets it, of exactly the pod that was seen.
+/// Returns the patch that sets [`RESYNC_ANNOTATION`], if the pod is unchanged since it was observed.
 pub(crate) fn wake_up(uid: &str, revision: &str) -> Value {
     annotated(uid, revision, json!({RESYNC_ANNOTATION: "true"}))
 }
@@ -43,12 +41,12 @@ pub(crate) fn wake_up(uid: &str, revision: &str) -> Value {
 /// The annotation that makes the kubelet refresh the first member's configuration file.
 pub(crate) const REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
 
-/// The change that sets it, of that pod in whatever state.
+/// Returns the patch that sets [`REFRESH_ANNOTATION`] on the pod with this UID, at any `resourceVersion`.
 pub(crate) fn refresh(uid: &str) -> Value {
     json!({"metadata": {"uid": uid, "annotations": {REFRESH_ANNOTATION: "true"}}})
 }
 
-/// The change that has exactly that pod run another image.
+/// Returns the patch that changes the etcd container's image, if the pod is unchanged since it was observed.
 pub(crate) fn use_image(uid: &str, revision: &str, image: &str) -> Value {
     json!({
         "metadata": {"uid": uid, "resourceVersion": revision},
@@ -56,14 +54,14 @@ pub(crate) fn use_image(uid: &str, revision: &str, image: &str) -> Value {
     })
 }
 
-/// Seconds for a member to hand leadership over and stop; it takes milliseconds when well.
+/// The time in seconds that a member gets to transfer leadership and stop. A healthy member needs only milliseconds.
 const GRACE_SECONDS: u32 = 30;
 
-/// An ordinary user, so that the pod passes the restricted Pod Security Standard.
+/// The non-root user and group ID, so that the pod passes the restricted Pod Security Standard.
 const USER: u32 = 65532;
 
-/// Hash of all that a member gets when it starts: its pod, and the settings in its configuration
-/// file. Who the members are is not part of it: that changes without restarts.
+/// Returns the hash of the pod template and the shared configuration settings. It excludes the membership, which
+/// changes without restarts.
 #[must_use]
 pub fn template_hash(desired: &Desired) -> String {
     HASHED.with_borrow_mut(|hashed| {
@@ -78,8 +76,8 @@ pub fn template_hash(desired: &Desired) -> String {
 }
 
 thread_local! {
-    /// The last hashes, with all that each was made from. Every round of a reconcile asks for one, mostly for the same, and
-    /// to render the pod for it was an eighth of the operator's work.
+    /// A cache of recent template hashes and their inputs. Every reconcile round needs one, and rendering the pod each
+    /// time costs an eighth of the operator's work.
     static HASHED: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -92,7 +90,7 @@ fn hash_of_template(desired: &Desired) -> String {
     hex::encoded(&hash.finalize()[..8])
 }
 
-/// The pod template.
+/// Renders the pod template of the members' StatefulSet.
 pub(super) fn template(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH.to_owned(), desired.template_hash.clone());
     let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING.to_string());
@@ -112,7 +110,8 @@ fn keep_anti_affinity(affinity: &mut Value, desired: &Desired) {
     }
 }
 
-/// There is no etcd image for other systems. Not part of the hash: no member that runs is restarted for it.
+/// Restricts a node selector to Linux unless it names an OS, because etcd has no other images. Not part of the hash, so
+/// it restarts no member.
 pub(super) fn on_linux(selector: &mut Value) {
     if selector[OPERATING_SYSTEM].is_null() {
         selector[OPERATING_SYSTEM] = json!("linux");
@@ -157,7 +156,7 @@ fn pod_spec(desired: &Desired) -> Value {
     spec
 }
 
-/// What the user says of where pods run, and who may pull their images.
+/// Returns the scheduling and image pull fields of the user's pod template.
 pub(super) fn scheduling(pod: &PodTemplate) -> [(&'static str, Option<Value>); 4] {
     [
         ("nodeSelector", some(&pod.node_selector, pod.node_selector.is_empty())),
@@ -167,7 +166,8 @@ pub(super) fn scheduling(pod: &PodTemplate) -> [(&'static str, Option<Value>); 4
     ]
 }
 
-/// What passes the restricted Pod Security Standard, with the user's own IDs, or the platform's.
+/// Returns a pod security context that passes the restricted Pod Security Standard. The user's context replaces the
+/// default IDs, or leaves them to the platform.
 pub(super) fn security_context(pod: &PodTemplate) -> Value {
     let ids = json!({"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER});
     let user = pod.security_context.as_ref();
@@ -194,8 +194,8 @@ pub(super) fn extend<const N: usize>(object: &mut Value, optional: [(&str, Optio
     }
 }
 
-/// Two members on one node die together; preferred and not required, so that a cluster of three
-/// runs on a laptop too.
+/// Returns the anti-affinity that spreads members over nodes. It is only preferred, so that three members also run on a
+/// laptop.
 fn apart(desired: &Desired) -> Value {
     json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
@@ -206,7 +206,8 @@ fn apart(desired: &Desired) -> Value {
     }]}})
 }
 
-/// The same for zones. A volume keeps its member in the zone where it was first.
+/// Returns the constraint that spreads members over zones. A volume then keeps its member in the first zone it was
+/// scheduled to.
 fn over_zones(desired: &Desired) -> Value {
     json!([{
         "maxSkew": 1,
@@ -230,7 +231,7 @@ fn container(desired: &Desired) -> Value {
         ],
         "resources": desired.resources,
         "securityContext": confined(),
-        // etcd tells why it ends in its log and nowhere else.
+        // etcd reports its exit cause only in its log.
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
             {"name": desired.identity.volume(), "mountPath": DATA_MOUNT},
@@ -250,7 +251,7 @@ fn extend_list(list: &mut Value, more: Vec<Value>) {
     }
 }
 
-/// What a container may do: nothing but run.
+/// Returns a container security context with no capabilities, no privilege escalation and a read-only root file system.
 pub(super) fn confined() -> Value {
     json!({
         "allowPrivilegeEscalation": false,
@@ -259,8 +260,8 @@ pub(super) fn confined() -> Value {
     })
 }
 
-/// Go's runtime does not know the limits of its container by itself: without these, garbage piles
-/// up until the kernel kills the process, and more threads run than may run.
+/// Returns the etcd container's environment. The Go runtime ignores container limits, so without `GOMEMLIMIT` and
+/// `GOMAXPROCS` etcd would be OOM-killed or throttled.
 fn environment(desired: &Desired) -> Value {
     let limit = |name| desired.resources.limits.as_ref().and_then(|limits| limits.get(name));
     let memory = limit("memory").and_then(go_memory_limit);
@@ -276,19 +277,19 @@ fn environment(desired: &Desired) -> Value {
         .collect()
 }
 
-/// Bytes: nine tenths of the limit, the rest is for what Go does not count (stacks of C, page
-/// tables, the mapped database).
+/// Returns `GOMEMLIMIT` in bytes: 90 % of the memory limit. The rest is for memory that Go does not count (C stacks,
+/// page tables, the mapped database).
 fn go_memory_limit(limit: &Quantity) -> Option<i128> {
     quantity::units(limit).map(|bytes| bytes / 10 * 9).filter(|bytes| *bytes > 0)
 }
 
-/// Whole cores, rounded up.
+/// Returns `GOMAXPROCS`: the CPU limit, rounded up to whole cores.
 fn go_threads(limit: &Quantity) -> Option<i128> {
     quantity::thousandths(limit).map(|amount| (amount + 999) / 1000).filter(|cores| *cores > 0)
 }
 
-/// Whether the process answers at all; says nothing about the others. A member whose database is
-/// full, or who is marked as corrupt, is not helped by a restart.
+/// Returns the probe path that checks only the local process. It ignores quorum and the `NOSPACE` and `CORRUPT` alarms,
+/// which a restart does not fix.
 fn alive_path(desired: &Desired) -> &'static str {
     if desired.version.has_livez() {
         "/livez"
@@ -297,8 +298,8 @@ fn alive_path(desired: &Desired) -> &'static str {
     }
 }
 
-/// Starting may take long (a large log is replayed), and a member that waits for a name in DNS is
-/// not helped by a restart: an hour.
+/// Returns a startup probe that allows an hour. Replaying a large WAL takes long, and a restart does not help a member
+/// that waits for DNS.
 fn startup_probe(desired: &Desired) -> Value {
     json!({
         "httpGet": {"path": alive_path(desired), "port": METRICS_PORT, "scheme": "HTTP"},
@@ -317,13 +318,13 @@ fn liveness_probe(desired: &Desired) -> Value {
     })
 }
 
-/// Seconds.
+/// The interval between liveness probes.
 const LIVENESS_PERIOD: i64 = 10;
-/// Bytes of a database that a slow disk writes anew in a second.
+/// The assumed defragmentation throughput of a slow disk.
 const DEFRAGMENTED_PER_SECOND: i64 = 50 << 20;
 
-/// Probes that a member may leave unanswered. It answers none while its database is defragmented, and must not be
-/// killed for it: twice the time that a full one takes.
+/// Returns the liveness probe's `failureThreshold`. A member does not respond while it is defragmented, so this allows
+/// twice the time that a full database takes.
 fn silent_probes(desired: &Desired) -> i64 {
     const LEAST: i64 = 6;
     match desired.defaults {
@@ -335,15 +336,17 @@ fn silent_probes(desired: &Desired) -> i64 {
     }
 }
 
-/// Bytes in use up to which a database is defragmented within half of that time.
+/// Returns the largest in-use database size, in bytes, that can be defragmented in half the time that the liveness
+/// probe allows.
 pub(crate) fn most_defragmented(desired: &Desired) -> i64 {
     silent_probes(desired) * LIVENESS_PERIOD / 2 * DEFRAGMENTED_PER_SECOND
 }
 
-/// Ready means: serves linearizable reads and is no learner, so clients may be sent here. A full
-/// database still serves reads, and takes the deletes that empty it. (Before 3.5.19 a learner
-/// passes too: there is no way to ask.) The alarm of one corrupt member fails the probe of every
-/// member, unless it is told not to.
+/// Returns the readiness probe: a member is ready if it serves linearizable reads and is not a learner (before 3.5.19,
+/// learners pass too).
+///
+/// `NOSPACE` is ignored, because a full database still serves reads and deletes. With the compact hash check on,
+/// `CORRUPT` is ignored too, because one member's alarm would fail every member's probe.
 fn readiness_probe(desired: &Desired) -> Value {
     let looks_for_corruption = desired.options.compact_hash_check == Some(true);
     let path = match (desired.version.has_livez(), looks_for_corruption) {

@@ -1,21 +1,18 @@
-//! Which release's way of making pods an object has.
-//!
-//! Owns: the number, and where objects have it.
-//! Always holds: it only goes up.
-//! Deliberately does not know: what differs from one to the next.
+//! The version number of the operator's pod template rendering, and the annotation that records it.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 
-/// Which way of making pods a StatefulSet has. An operator that knows only earlier ones leaves the
-/// template as it is: two releases that work side by side would else write over each other for ever,
-/// and restart members each time. Goes up with every change of what is made of the same spec.
+/// The version of this release's pod template rendering. Increment it whenever the same spec renders differently.
+///
+/// An operator leaves a template with a higher version unchanged. Otherwise two releases that run side by side would
+/// keep overwriting each other and restarting members.
 pub const RENDERING: u32 = 5;
-/// The annotation of a StatefulSet, and of a pod, that tells it.
+/// The StatefulSet and pod annotation with the rendering version.
 pub(crate) const RENDERING_ANNOTATION: &str = "etcd.etcd.io/rendering";
 
-/// The one that a StatefulSet has; the first release wrote none.
+/// Returns the rendering version of a StatefulSet. The first release wrote no annotation and counts as 1.
 #[must_use]
 pub fn rendering(set: &StatefulSet) -> u32 {
     rendering_in(set.metadata.annotations.as_ref())

@@ -15,19 +15,20 @@ use crate::{
     identity::{Identity, METRICS_PORT, cluster_id, data_dir},
 };
 
-/// The annotation of a PVC with the size and pod template that it was created for.
+/// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
 pub(crate) const FIRST_SEED: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation of the first PVC with a number of first members below `spec.size`, and the spec that it holds for.
+/// The annotation on the first PVC that limits the number of initial members to fewer than `spec.size`. It also names
+/// the spec that the limit applies to.
 pub(crate) const SEED_LIMIT: &str = "etcd.etcd.io/seed-limit";
 
-/// The annotation of a seed pod with its [`InitialCluster::inputs`].
+/// The seed pod annotation with its [`InitialCluster::inputs`].
 pub(crate) const SEED_INPUTS: &str = "etcd.etcd.io/seed-inputs";
 
-/// The annotation of a seed pod with the ID of its member.
+/// The seed pod annotation with its member's ID.
 pub(crate) const SEED_MEMBER: &str = "etcd.etcd.io/seed-member";
 
-/// The loopback address, on a port that the kernel chooses.
+/// A listen URL that is unreachable from outside the pod: loopback, on a port that the kernel chooses.
 const UNREACHABLE: &str = "http://127.0.0.1:0";
 
 /// Environment variables that name a proxy on a closed port, which keeps etcd from dialing its peers.
@@ -43,30 +44,31 @@ pub(crate) fn seed_pod_name(identity: &Identity, ordinal: u32) -> String {
     format!("{}-seed", identity.member(ordinal))
 }
 
-/// The value of [`FIRST_SEED`] for this spec.
+/// Returns the value of [`FIRST_SEED_ANNOTATION`] for this spec.
 pub(crate) fn first_seed(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
-/// The patch that sets [`SEED_LIMIT`], if the PVC is still the version that was observed.
+/// Returns the patch that sets [`SEED_LIMIT_ANNOTATION`], if the PVC is unchanged since it was observed.
 pub(crate) fn limit_patch(desired: &Desired, uid: &str, revision: &str, members: u32) -> Value {
     annotated(uid, revision, json!({SEED_LIMIT: format!("{members}/{}", first_seed(desired))}))
 }
 
-/// The first members of a new cluster. All seed pods of one attempt have the same.
+/// The initial membership of a new cluster, shared by all seed pods of one bootstrap attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialCluster {
-    /// The number of first members.
+    /// The number of initial members.
     pub members: u32,
     /// etcd's `initial-cluster-token`, from which it derives all IDs.
     token: String,
 }
 
 impl InitialCluster {
-    /// The cluster to seed on PVCs that have these [`FIRST_SEED`] annotations, and this [`SEED_LIMIT`].
+    /// Derives the cluster to seed from the PVCs' [`FIRST_SEED_ANNOTATION`] and [`SEED_LIMIT_ANNOTATION`] values.
     ///
-    /// After an edit or a limit, a volume may have a data directory for another member list or etcd version, or one that an
-    /// interrupted seed left incomplete. Another token gives other member IDs, and with them new directories.
+    /// After an edit or a limit, a volume may have a data directory for another member list or etcd version, or one
+    /// that an interrupted seed left incomplete. A different token gives different member IDs, and with them new
+    /// directories.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut annotations: impl Iterator<Item = Option<&'a str>>,
@@ -100,7 +102,7 @@ impl InitialCluster {
     }
 }
 
-/// The seed pod for one of the first members.
+/// Renders the seed pod for one of the initial members.
 pub(crate) fn seed_pod(
     desired: &Desired,
     cluster: &InitialCluster,
@@ -160,7 +162,8 @@ fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
         port.remove("name");
     }
     etcd["args"] = json!(arguments);
-    // Only for a seed whose metrics the operator cannot read. An earlier change of readiness would delay the pod's deletion.
+    // A fallback for when the operator cannot read the seed's metrics. The delay avoids an early readiness change,
+    // which would slow the pod's deletion.
     etcd["readinessProbe"] = json!({
         "httpGet": {"path": "/metrics", "port": METRICS_PORT, "scheme": "HTTP"},
         "initialDelaySeconds": 3,

@@ -1,8 +1,7 @@
-//! The two Services of a cluster.
+//! Renders the headless peer Service and the client Service of a cluster.
 //!
-//! Owns: the headless Service that names each member, and the one that clients use.
-//! Always holds: members find each other before they are ready (`publishNotReadyAddresses`);
-//! clients reach voters only, since a learner's pod is never ready.
+//! Invariants: members resolve each other before they are ready (`publishNotReadyAddresses`). Clients reach only
+//! voters, because a learner's pod is never ready.
 
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
@@ -14,7 +13,7 @@ use crate::{
     identity::{CLIENT_PORT, PEER_PORT},
 };
 
-/// The annotation with the hash of what a user says of the Service for clients.
+/// The annotation with the hash of the user's customization of the client Service.
 pub(crate) const CUSTOMIZED: &str = "etcd.etcd.io/customized";
 
 /// The headless Service behind the members' DNS names.
@@ -39,8 +38,8 @@ pub fn peer(desired: &Desired) -> Value {
     })
 }
 
-/// Ports by whose names etcd's tools find the members (`etcdctl --discovery-srv`): DNS has an SRV record for each. Of a
-/// headless Service it is the target that counts; two of its ports may not have one number.
+/// Returns the named ports that create the SRV records for `etcdctl --discovery-srv`. A headless Service uses only
+/// `targetPort`; the port numbers just have to be unique.
 fn discovery(desired: &Desired) -> impl Iterator<Item = Value> {
     let plain = desired.serves_plain().then_some(("etcd-client", 12379));
     let secure = desired.tls.as_ref().map(|_| ("etcd-client-ssl", 12380));
@@ -50,7 +49,7 @@ fn discovery(desired: &Desired) -> impl Iterator<Item = Value> {
     })
 }
 
-/// The Service for clients.
+/// Renders the client Service, with the user's customization.
 #[must_use]
 pub fn client(desired: &Desired) -> Value {
     let (identity, user) = (&desired.identity, &desired.client_service);

@@ -1,8 +1,6 @@
-//! The StatefulSet that runs the members, and their volume claims.
+//! Renders the members' StatefulSet and PVCs, and the patches for them.
 //!
-//! Owns: how pods are made and what their volumes are.
-//! Always holds: pods are made in parallel and replaced only when the operator deletes one.
-//! Deliberately does not know: how many members there are; it is told.
+//! Invariants: pods are created in parallel, and replaced only when the operator deletes one.
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -24,7 +22,7 @@ use crate::{
     identity::CLUSTER_UID,
 };
 
-/// The change of the number of pods alone, of exactly the one that was seen.
+/// Returns the patch that sets only `replicas`, if the StatefulSet is unchanged since it was observed.
 pub(crate) fn replicas_of(set: &StatefulSet, replicas: u32) -> Value {
     let ObjectMeta { uid, resource_version, .. } = &set.metadata;
     json!({
@@ -33,39 +31,40 @@ pub(crate) fn replicas_of(set: &StatefulSet, replicas: u32) -> Value {
     })
 }
 
-/// The annotation that has the StatefulSet controller look at a StatefulSet.
+/// The annotation that the operator sets to make the StatefulSet controller sync again when a pod is missing.
 pub(crate) const LOOK_ANNOTATION: &str = "etcd.etcd.io/pod-missing-at";
 
-/// The change that sets it, of exactly the one that was seen.
+/// Returns the patch that sets [`POD_MISSING_ANNOTATION`], if the StatefulSet is unchanged since it was observed.
 pub(crate) fn look_at(set: &StatefulSet, time: &str) -> Value {
     let seen = &set.metadata;
     annotated(&seen.uid, &seen.resource_version, json!({LOOK_ANNOTATION: time}))
 }
 
-/// The annotation of a claim whose data a recovery went on without, and its two values.
+/// The annotation on a PVC whose data is preserved after its member was dropped, as in a quorum recovery. The value
+/// says whether the volume or the PVC is kept.
 pub(crate) const KEPT: &str = "etcd.etcd.io/kept";
 pub(crate) const KEPT_VOLUME: &str = "volume";
 pub(crate) const KEPT_CLAIM: &str = "claim";
 
-/// The annotation of a claim whose volume has the data of a backup, with the backup's name: no member has to
-/// begin empty on it.
+/// The PVC annotation with the name of the backup that was restored onto the volume.
 pub(crate) const RESTORED: &str = "etcd.etcd.io/restored";
 
-/// The annotation beside it, with the ID of the cluster in whose place that data is to begin.
+/// The PVC annotation with the ID of the cluster that the restored data replaces.
 pub(crate) const REPLACES: &str = "etcd.etcd.io/replaces-cluster";
 
-/// The annotation beside these, with the folder that has the data of that cluster, if it was backed up.
+/// The PVC annotation with the data directory of the replaced cluster, if that data was backed up.
 pub(crate) const BACKED_UP: &str = "etcd.etcd.io/backed-up-data";
 
-/// The annotation of a claim to whose volume a backup is being written.
+/// The PVC annotation with the name of the backup that is being written to the volume.
 pub(crate) const RESTORING: &str = "etcd.etcd.io/restoring";
 
-/// The change that notes that down, of exactly the claim that was seen: one that has been restored since is another.
+/// Returns the patch that marks a PVC as being restored. It fails if the PVC has changed since it was observed, for
+/// example through a completed restore.
 pub(crate) fn restoring_claim(uid: &str, revision: &str, backup: &str) -> Value {
     annotated(uid, revision, json!({RESTORING: backup}))
 }
 
-/// The change that says that it is done, of exactly the claim that was seen.
+/// Returns the patch that marks a restore as complete, if the PVC is unchanged since it was observed.
 pub(crate) fn restored_claim(
     uid: &str,
     revision: &str,
@@ -78,18 +77,19 @@ pub(crate) fn restored_claim(
     annotated(uid, revision, annotations)
 }
 
-/// The value of [`RESTORED`] that matches no restore target.
+/// The value of [`RESTORED_ANNOTATION`] that matches no restore target.
 pub(crate) const DISCARDED: &str = "@withdrawn";
 
-/// The change that makes the restored data on a PVC match no restore target.
+/// Returns the patch that makes the restored data on a PVC match no restore target.
 pub(crate) fn discarded_claim(uid: &str, revision: &str) -> Value {
     annotated(uid, revision, json!({RESTORED: DISCARDED}))
 }
 
-/// The annotation of a claim with the time since which it belongs to another cluster than the one it was made for.
+/// The PVC annotation with the time at which a new cluster adopted the PVC.
 pub(crate) const TAKEN_OVER: &str = "etcd.etcd.io/taken-over";
 
-/// The change by which a claim belongs to another cluster, of exactly the claim that was seen.
+/// Returns the patch that assigns a PVC to the cluster with the UID `by`, if the PVC is unchanged since it was
+/// observed.
 pub(crate) fn taken_claim(uid: &str, revision: &str, by: &str, now: Timestamp) -> Value {
     json!({"metadata": {
         "uid": uid,
@@ -99,22 +99,22 @@ pub(crate) fn taken_claim(uid: &str, revision: &str, by: &str, now: Timestamp) -
     }})
 }
 
-/// The annotation of a claim with the largest size that `spec.storage.size` has requested. It distinguishes a lowered
-/// spec from a claim that an autoresizer or a user has enlarged.
+/// The PVC annotation with the largest size that `spec.storage.size` has requested. It distinguishes a lowered spec
+/// from a PVC that an autoresizer or a user has enlarged.
 pub(crate) const LARGEST_SPEC_SIZE: &str = "etcd.etcd.io/largest-spec-size";
 
-/// The change that has a volume outlive its claim.
+/// Returns the patch that sets a PersistentVolume's reclaim policy to `Retain`.
 pub(crate) fn retained_volume() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-/// The change that notes it down at the claim, of exactly the one that was seen.
+/// Returns the patch that sets [`KEPT_ANNOTATION`], if the PVC is unchanged since it was observed.
 pub(crate) fn kept_claim(uid: &str, revision: &str, how: &str) -> Value {
     annotated(uid, revision, json!({KEPT: how}))
 }
 
-/// The StatefulSet with this many pods. Kubernetes does not let `volumeClaimTemplates` be changed in one that
-/// exists: there, they have to be those of that one.
+/// Renders the StatefulSet. `volumeClaimTemplates` is immutable, so for an existing StatefulSet the caller must keep
+/// its current templates.
 #[must_use]
 pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) -> Value {
     let identity = &desired.identity;
@@ -133,7 +133,8 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
             "podManagementPolicy": "Parallel",
             "updateStrategy": {"type": "OnDelete"},
             "selector": {"matchLabels": identity.labels()},
-            // Stated, since anybody may set what nobody states; then size 0 would delete all data.
+            // Set explicitly, so that the operator owns the field. If another manager set it to `Delete`, scaling to 0
+            // would delete all data.
             "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
             "template": pod::template(desired),
             "volumeClaimTemplates": [claim(desired, identity.volume(), volume_size)],
@@ -141,8 +142,8 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
     })
 }
 
-/// A claim made in place of the StatefulSet's. It belongs to the cluster from birth, so that it goes
-/// with one that is deleted young.
+/// Renders a PVC that the operator creates instead of the StatefulSet controller. It has its owner reference from the
+/// start, so it is deleted even with a cluster that was just created.
 #[must_use]
 pub fn own_claim(desired: &Desired, name: String, size: &Quantity) -> Value {
     let mut claim = json!(claim(desired, name, size));
@@ -150,12 +151,12 @@ pub fn own_claim(desired: &Desired, name: String, size: &Quantity) -> Value {
     claim
 }
 
-/// Argo CD takes an object without an owner, such as a claim, for a leftover of the application whose name is in its
-/// label, and deletes it.
+/// The annotation that stops Argo CD from deleting a PVC. Argo CD prunes ownerless objects that carry an application's
+/// label.
 pub(crate) const NOT_PRUNED: (&str, &str) =
     ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false");
 
-/// Whether a claim says so, and all that its user wants there.
+/// Whether a PVC has the Argo CD annotation and all of the user's labels and annotations.
 pub(crate) fn is_marked(claim: &PersistentVolumeClaim, wanted: &PodMetadata) -> bool {
     let (labels, annotations) = (claim.labels(), claim.annotations());
     annotations.contains_key(NOT_PRUNED.0)
@@ -163,7 +164,7 @@ pub(crate) fn is_marked(claim: &PersistentVolumeClaim, wanted: &PodMetadata) -> 
         && wanted.annotations.iter().all(|(key, value)| annotations.get(key) == Some(value))
 }
 
-/// A claim of this size, as the template in the StatefulSet.
+/// Renders a PVC of the given size, as used in the StatefulSet's `volumeClaimTemplates`.
 #[must_use]
 pub fn claim(desired: &Desired, name: String, size: &Quantity) -> PersistentVolumeClaim {
     let mut labels = desired.claims.labels.clone();
@@ -190,8 +191,8 @@ pub fn claim(desired: &Desired, name: String, size: &Quantity) -> PersistentVolu
     }
 }
 
-/// What a claim says about its fate, and whose data it has. The claim belongs to the cluster and not to the
-/// StatefulSet: a StatefulSet deleted by hand must not take the data along.
+/// Renders a PVC's owner references and member annotation for server-side apply. The EtcdCluster owns the PVC, so that
+/// deleting the StatefulSet by hand does not delete the data.
 #[must_use]
 pub fn claim_ownership(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
     let mut annotations = json!({NOT_PRUNED.0: NOT_PRUNED.1});
@@ -215,7 +216,7 @@ fn owners(desired: &Desired) -> Value {
     }
 }
 
-/// The change that lets a claim grow, of exactly the claim that was seen.
+/// Returns the patch that resizes a PVC, if it is unchanged since it was observed.
 #[must_use]
 pub fn claim_growth(uid: &str, revision: &str, size: &Quantity) -> Value {
     json!({

@@ -1,8 +1,8 @@
-//! What TLS adds to a cluster's objects.
+//! Renders and reads the TLS parts of a cluster's objects: certificate Secrets, CA bundles, volumes and listener
+//! settings.
 //!
-//! Owns: the Secrets with certificates, how members are told of them, and which port serves what.
-//! Always holds: a pod starts with exactly the list of authorities that its template names, however late its
-//! kubelet is: the list never changes under its name.
+//! Invariants: a CA bundle ConfigMap is immutable, so a pod starts with exactly the CAs that its template names, even
+//! if its kubelet lags.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -23,21 +23,21 @@ use crate::{
     tls::{Authorities, ExternalCertificate, InUse, Pair, Signers, TlsClient, read_bundle, split},
 };
 
-/// The annotation of a pod that serves clients over TLS, with the mode.
+/// The pod annotation with the member's client TLS mode.
 pub(crate) const MODE: &str = "etcd.etcd.io/tls";
-/// The one of a pod whose member listens for the others over TLS, with [`Listeners`].
+/// The pod annotation with the member's peer [`Listeners`].
 pub(crate) const PEERS: &str = "etcd.etcd.io/peers";
-/// The one beside them, with the name of the list of authorities that it started with.
+/// The pod annotation with the name of the CA bundle ConfigMap that the member started with.
 pub(crate) const ACCEPTED: &str = "etcd.etcd.io/accepted-authorities";
 
-/// Key of the authorities' certificates in a Secret or ConfigMap.
+/// The key of the CA bundle in a Secret or ConfigMap.
 pub(crate) const AUTHORITIES: &str = "ca.crt";
-/// The same for those who sign for clients.
+/// The key of the CA bundle that verifies client certificates.
 const CLIENT_AUTHORITIES: &str = "client-ca.crt";
-/// The same for those who sign for members among themselves.
+/// The key of the CA bundle that verifies peer certificates.
 const PEER_AUTHORITIES: &str = "peer-ca.crt";
 
-/// The mode that an annotation tells.
+/// Parses the value of [`TLS_MODE_ANNOTATION`].
 pub(crate) fn mode(text: &str) -> TlsMode {
     match text {
         "Preferred" => TlsMode::Preferred,
@@ -45,7 +45,7 @@ pub(crate) fn mode(text: &str) -> TlsMode {
     }
 }
 
-/// What that annotation of a pod tells.
+/// Parses the value of [`PEER_LISTENERS_ANNOTATION`].
 pub(crate) fn listeners(text: Option<&String>) -> Listeners {
     match text.map(String::as_str) {
         None | Some("Plain") => Listeners::Plain,
@@ -54,7 +54,7 @@ pub(crate) fn listeners(text: Option<&String>) -> Listeners {
     }
 }
 
-/// URLs of a member for clients, with this host.
+/// Returns a member's comma-separated client URLs for the given host.
 pub(super) fn client_urls(desired: &Desired, host: &str) -> String {
     let schemes: &[&str] = match desired.tls.as_ref().map(|tls| tls.mode) {
         None | Some(TlsMode::Disabled) => &["http"],
@@ -65,7 +65,7 @@ pub(super) fn client_urls(desired: &Desired, host: &str) -> String {
     urls.collect::<Vec<_>>().join(",")
 }
 
-/// URLs at which a member listens for the others.
+/// Returns the value of etcd's `listen-peer-urls`.
 pub(super) fn peer_listeners(desired: &Desired) -> String {
     let plain = format!("http://0.0.0.0:{PEER_PORT}");
     let secure = format!("https://0.0.0.0:{SECURE_PEER_PORT}");
@@ -76,7 +76,7 @@ pub(super) fn peer_listeners(desired: &Desired) -> String {
     }
 }
 
-/// The lines in a member's configuration file.
+/// Renders the TLS sections of a member's configuration file.
 pub(super) fn settings(desired: &Desired) -> String {
     let mut lines = String::new();
     if let Some(tls) = &desired.tls {
@@ -84,8 +84,8 @@ pub(super) fn settings(desired: &Desired) -> String {
             "client-transport-security:\n  cert-file: {TLS_MOUNT}/tls.crt\n  key-file: {TLS_MOUNT}/tls.key\n"
         );
         if tls.client_certificates {
-            // With the second certificate etcd's gateway for JSON calls the member itself: that of a user may be for
-            // servers only, and one with a name would lend it to whoever asks.
+            // etcd's gRPC gateway calls its own member with a separate certificate. A user-provided one may lack client
+            // auth usage, and one with a common name would lend that identity to every caller.
             lines += &format!(
                 "  client-cert-auth: true\n  trusted-ca-file: {AUTHORITIES_MOUNT}/{AUTHORITIES}\n  \
                  client-cert-file: {TLS_MOUNT}/gateway.crt\n  client-key-file: {TLS_MOUNT}/gateway.key\n"
@@ -93,7 +93,7 @@ pub(super) fn settings(desired: &Desired) -> String {
         }
     }
     if desired.peers != Listeners::Plain {
-        // What a member shows when it dials has no names, else etcd looks them up in DNS and compares addresses
+        // The peer client certificate has no SANs, because etcd would resolve them and compare addresses
         // (`checkCertSAN` in its `listener_tls.go`).
         lines += &format!(
             "peer-transport-security:\n  cert-file: {TLS_MOUNT}/peer.crt\n  key-file: {TLS_MOUNT}/peer.key\n  \
@@ -120,10 +120,10 @@ pub(super) fn annotations(desired: &Desired) -> BTreeMap<String, String> {
     all.filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
-/// Names of the certificates that members need.
+/// The base names of the certificates that are mounted into member pods.
 const OF_MEMBERS: [&str; 4] = ["tls", "gateway", "peer", "peer-client"];
 
-/// Under which keys of a Secret a certificate of this name is, and its key.
+/// Returns the Secret keys of the named certificate and its private key.
 fn keys(name: &str) -> [String; 2] {
     [format!("{name}.crt"), format!("{name}.key")]
 }
@@ -149,7 +149,7 @@ pub(super) fn mounts(desired: &Desired) -> Vec<Value> {
     mounts.map(|(name, path)| json!({"name": name, "mountPath": path, "readOnly": true})).into()
 }
 
-/// The Secret with all that is in use. Members see no more of it than their own certificates.
+/// Renders the Secret with all active certificates. Members mount only their own.
 pub(crate) fn in_use(desired: &Desired, in_use: &InUse, server_name: String) -> Value {
     let pairs = [
         ("tls", &in_use.server),
@@ -171,10 +171,10 @@ pub(crate) fn in_use(desired: &Desired, in_use: &InUse, server_name: String) -> 
     secret
 }
 
-/// Key of a name that the members' certificate has.
+/// The Secret key that holds the server name to verify in the members' certificate.
 const SERVER_NAME: &str = "server-name";
 
-/// Environment variables by which a program in a pod connects over TLS.
+/// Returns the environment variables with which an agent connects to the members over TLS.
 pub(super) fn environment(secret: &str) -> Vec<Value> {
     let all = [
         (CA_VARIABLE, AUTHORITIES),
@@ -188,10 +188,10 @@ pub(super) fn environment(secret: &str) -> Vec<Value> {
     .into()
 }
 
-/// When the certificates were changed last.
+/// The Secret annotation with the time of the last certificate change.
 const CHANGED: &str = "etcd.etcd.io/changed";
 
-/// Reads it back. One that somebody has damaged says nothing.
+/// Reads the active certificates from their Secret. Returns `None` if it is incomplete or damaged.
 pub(crate) fn read_in_use(secret: &Secret) -> Option<InUse> {
     let changed = secret.metadata.annotations.as_ref()?.get(CHANGED)?;
     let in_use = InUse {
@@ -209,7 +209,7 @@ pub(crate) fn read_in_use(secret: &Secret) -> Option<InUse> {
     in_use.is_whole().then_some(in_use)
 }
 
-/// With what the operator connects, as that Secret says.
+/// Builds the operator's TLS client from the Secret with the active certificates, and returns those too.
 pub(crate) fn client(secret: &Secret) -> Option<(TlsClient, InUse)> {
     let in_use = read_in_use(secret)?;
     let name = text(secret, SERVER_NAME)?;
@@ -217,10 +217,11 @@ pub(crate) fn client(secret: &Secret) -> Option<(TlsClient, InUse)> {
     Some((client.ok()?, in_use))
 }
 
-/// The name of the certificate for clients that log in with a password, as those have to that speak JSON.
+/// The base name of the client certificate without a common name. It is for clients that log in with a password, as
+/// JSON gateway clients must.
 const NAMELESS: &str = "json";
 
-/// The Secret for users.
+/// Renders the Secret that applications use to connect to the cluster.
 pub(crate) fn for_clients(desired: &Desired, in_use: &InUse, nameless: Option<&Pair>) -> Value {
     let name = desired.identity.client_tls_secret();
     let nameless = nameless.map(|pair| (NAMELESS, pair));
@@ -229,19 +230,19 @@ pub(crate) fn for_clients(desired: &Desired, in_use: &InUse, nameless: Option<&P
     secret(desired, &name, &pairs, more)
 }
 
-/// The second certificate in it.
+/// Reads the certificate without a common name from the client Secret.
 pub(crate) fn read_nameless(secret: &Secret) -> Option<Pair> {
     pair(secret, NAMELESS)
 }
 
-/// The Secret of one user, which goes with its EtcdUser.
+/// Renders the certificate Secret of an EtcdUser, which owns it.
 pub(crate) fn for_user(desired: &Desired, user: &EtcdUser, pair: &Pair, in_use: &InUse) -> Value {
     let name = user_secret(user);
     let more = [(AUTHORITIES, in_use.authorities.concat())];
     let mut secret = secret(desired, &name, &[("tls", pair)], more);
     secret["metadata"]["ownerReferences"] = json!([user.controller_owner_ref(&()).map(|owner| {
         OwnerReference {
-            // Whoever sets it needs a right on the owner.
+            // Setting this field requires an extra permission on the owner.
             block_owner_deletion: None,
             ..owner
         }
@@ -249,17 +250,17 @@ pub(crate) fn for_user(desired: &Desired, user: &EtcdUser, pair: &Pair, in_use: 
     secret
 }
 
-/// What that one is called.
+/// Returns the name of an EtcdUser's certificate Secret.
 pub(crate) fn user_secret(user: &EtcdUser) -> String {
     user.name_any() + "-etcd"
 }
 
-/// What a user has already.
+/// Reads the certificate and key from an EtcdUser's Secret.
 pub(crate) fn read_user(secret: &Secret) -> Option<Pair> {
     pair(secret, "tls")
 }
 
-/// The Secret of those who sign.
+/// Renders the Secret with the cluster's CA certificates and their private keys.
 pub(crate) fn signers(desired: &Desired, signers: &Signers) -> Value {
     let Signers { clients, peers } = signers;
     let pairs = [
@@ -271,7 +272,7 @@ pub(crate) fn signers(desired: &Desired, signers: &Signers) -> Value {
     secret(desired, &desired.identity.authority_secret(), &pairs, [])
 }
 
-/// Reads it back.
+/// Reads the cluster's CAs from their Secret. Returns `None` if it is incomplete or damaged.
 pub(crate) fn read_signers(secret: &Secret) -> Option<Signers> {
     let signers = Signers {
         clients: Authorities { current: pair(secret, "tls")?, next: pair(secret, "next")? },
@@ -280,7 +281,7 @@ pub(crate) fn read_signers(secret: &Secret) -> Option<Signers> {
     signers.is_whole().then_some(signers)
 }
 
-/// A certificate that a user brings.
+/// Reads a user-provided server certificate and its CA bundle from a Secret.
 pub(crate) fn read_own(secret: &Secret) -> Option<ExternalCertificate> {
     let authorities = match read_bundle(bytes(secret, AUTHORITIES).unwrap_or_default()) {
         Ok(entries) => entries.into_iter().map(|entry| entry.pem).collect(),
@@ -290,7 +291,7 @@ pub(crate) fn read_own(secret: &Secret) -> Option<ExternalCertificate> {
     Some(ExternalCertificate { server: pair(secret, "tls")?, authorities })
 }
 
-/// What cert-manager is to have signed for the members, under these names.
+/// Renders the cert-manager Certificate for the members, with `names` as SANs.
 pub(crate) fn certificate(desired: &Desired, issuer: &IssuerReference, names: &[String]) -> Value {
     let name = desired.identity.server_certificate();
     let (addresses, names): (Vec<&String>, Vec<&String>) =
@@ -308,14 +309,14 @@ pub(crate) fn certificate(desired: &Desired, issuer: &IssuerReference, names: &[
             "issuerRef": issuer,
         },
     });
-    // Vault and Venafi sign none without, and X.509 has room for no longer one.
+    // Vault and Venafi require a common name, and X.509 limits it to 64 characters.
     if let Some(name) = names.iter().find(|it| it.len() <= 64) {
         certificate["spec"]["commonName"] = json!(name);
     }
     certificate
 }
 
-/// The list of those whom members trust. It never changes, so no kubelet has an old one.
+/// Renders the ConfigMap with the CAs that members trust. It is immutable, so no kubelet can have a stale version.
 pub(crate) fn accepted(desired: &Desired, in_use: &InUse) -> Value {
     let name = desired.identity.accepted_authorities(&in_use.accepted_id());
     json!({
@@ -327,7 +328,7 @@ pub(crate) fn accepted(desired: &Desired, in_use: &InUse) -> Value {
     })
 }
 
-/// Whether somebody is in such a list who signs now, for clients and for members.
+/// Whether a CA bundle ConfigMap contains at least one of the active client CAs and one of the active peer CAs.
 pub(crate) fn shares_authorities(list: &ConfigMap, in_use: &InUse) -> bool {
     let has = |key: &str, signers: &[String]| {
         let text = list.data.as_ref().and_then(|data| data.get(key));
@@ -365,7 +366,8 @@ fn bytes<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
     Some(&secret.data.as_ref()?.get(key)?.0)
 }
 
-/// PEM blocks are ASCII, but the comments around them may be in any encoding.
+/// Returns a Secret value as text, decoded lossily: PEM blocks are ASCII, but the comments around them may be in any
+/// encoding.
 fn text(secret: &Secret, key: &str) -> Option<String> {
     Some(String::from_utf8_lossy(bytes(secret, key)?).into_owned())
 }

@@ -1,8 +1,7 @@
-//! The authority of a cluster, and what it signs.
+//! The cluster's CAs: key generation, certificate issuing, lifetimes and CA rotation.
 //!
-//! Owns: how keys and certificates are made, and how long they live.
-//! Always holds: the next authority is there, and trusted, years before the first one ends. Keys are of the kind that
-//! the TLS of every usual client knows, gRPC's and Java's too.
+//! Invariants: the next CA exists and is trusted years before the current one expires. Keys are ECDSA P-256, which all
+//! common clients support, including gRPC and Java.
 
 use std::time::Duration;
 
@@ -23,22 +22,22 @@ use super::{
 };
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
-/// Ten years, and twenty for the one that comes after.
+/// The lifetime of a cluster's first CA: ten years. Later CAs get twenty.
 const AUTHORITY_LIVES: SignedDuration = DAY.saturating_mul(3650);
 const NEXT_LIVES: SignedDuration = DAY.saturating_mul(7300);
-/// An authority with less than this left signs nothing any more.
+/// A CA is replaced once it has less than this time left.
 const SUCCEEDED_BEFORE: SignedDuration = DAY.saturating_mul(730);
 const LEAF_LIVES: SignedDuration = DAY.saturating_mul(365);
-/// A third of that: time for whoever does not notice at once that there is a new one.
+/// A leaf certificate is renewed this long before it expires. A third of its lifetime leaves clients time to reload it.
 pub(super) const RENEWED_BEFORE: SignedDuration = DAY.saturating_mul(120);
-/// Clocks differ.
+/// Certificates are backdated by this much to tolerate clock skew.
 const VALID_BEFORE: SignedDuration = SignedDuration::from_hours(1);
-/// All certificates have ended by then that somebody may have read beside an earlier list of authorities. So clients that
-/// read their files once, when they start, have started anew.
+/// The time after which all clients are assumed to trust a new CA. By then, every certificate loaded with an older CA
+/// bundle has expired, so even clients that read their files only at startup have restarted.
 const KNOWN_TO_ALL_AFTER: SignedDuration = LEAF_LIVES.saturating_add(DAY);
 
 impl Pair {
-    /// Whether both can be read, and belong together.
+    /// Whether the certificate and the key both parse and match each other.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok();
@@ -49,20 +48,22 @@ impl Pair {
     }
 }
 
-/// Everybody who signs for a cluster. No client's certificate opens the port of the members.
+/// All CAs of a cluster. Clients and peers have separate CAs, so that a client certificate is not accepted on the peer
+/// port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signers {
-    /// For clients, and for members towards them.
+    /// The CAs that sign client certificates and the members' server certificate.
     pub clients: Authorities,
-    /// For members among themselves.
+    /// The CAs that sign peer certificates.
     pub peers: Authorities,
 }
 
 impl Signers {
-    /// Makes all of them.
+    /// Generates new client and peer CAs.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    ///
+    /// See [`TlsError`].
     pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsFailed> {
         Ok(Self {
             clients: Authorities::new(cluster, now)?,
@@ -70,10 +71,11 @@ impl Signers {
         })
     }
 
-    /// Who is to sign from now on, if that is somebody else.
+    /// Returns the rotated CAs if the client or peer CAs are due for rotation.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    ///
+    /// See [`TlsError`].
     pub fn successors(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsFailed> {
         let clients = self.clients.successors(cluster, now)?;
         let peers = self.peers.successors(cluster, now)?;
@@ -84,37 +86,39 @@ impl Signers {
         }))
     }
 
-    /// Whether all of them can sign.
+    /// Whether every CA certificate parses and matches its key.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.clients.is_whole() && self.peers.is_whole()
     }
 }
 
-/// For whom a certificate is.
+/// The subject that a leaf certificate is issued for.
 pub(super) enum Holder<'a> {
-    /// The members, under these names.
+    /// The members' server certificate, with these SANs.
     Server(&'a [String]),
-    /// A client. etcd takes the name for that of the user, where authentication is on.
+    /// A client with this common name, which etcd uses as the user name if authentication is enabled.
     Client(&'a str),
-    /// A client that says with a password who it is. etcd takes no requests in JSON from others then.
+    /// A client without a common name, which logs in with a password. With authentication enabled, etcd's JSON gateway
+    /// accepts only such certificates.
     Nameless,
 }
 
-/// Who signs for a cluster.
+/// The current CA and its successor, for either client or peer certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authorities {
-    /// Signs now.
+    /// The CA that signs new certificates.
     pub current: Pair,
-    /// Is trusted already, and will sign.
+    /// The successor CA, which is already trusted but does not sign yet.
     pub next: Pair,
 }
 
 impl Authorities {
-    /// Makes both.
+    /// Generates a current CA and its successor.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    ///
+    /// See [`TlsError`].
     pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsFailed> {
         Ok(Self {
             current: authority(cluster, now, AUTHORITY_LIVES)?,
@@ -122,10 +126,11 @@ impl Authorities {
         })
     }
 
-    /// Who is to sign from now on, if that is somebody else.
+    /// Returns the rotated CAs if the current one expires soon, or if a legacy Ed25519 CA can be replaced.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    ///
+    /// See [`TlsError`].
     pub fn successors(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsFailed> {
         let lasts = |pair: &Pair| {
             let left = expires(&pair.certificate)?.duration_since(now);
@@ -148,13 +153,14 @@ impl Authorities {
         Ok(None)
     }
 
-    /// Whether the next one has a key that more clients know, and all have heard of it.
+    /// Whether a legacy Ed25519 CA can be replaced early, because its successor has a supported key and all clients
+    /// trust it.
     fn may_follow_early(&self, now: Timestamp) -> Result<bool, TlsFailed> {
         let is_better = self.current.is_of_earlier_kind() && !self.next.is_of_earlier_kind();
         Ok(is_better && self.is_next_known(now)?)
     }
 
-    /// When the next one takes the place of one whose key some clients do not know; None where all do.
+    /// Returns when the legacy Ed25519 CA will be replaced, or `None` if the current CA is not one.
     #[must_use]
     pub fn better_from(&self) -> Option<Timestamp> {
         let next = begins(&self.next.certificate).ok()?;
@@ -167,14 +173,14 @@ impl Authorities {
         Ok(now.duration_since(since) >= KNOWN_TO_ALL_AFTER)
     }
 
-    /// Whether somebody may still show what an earlier authority has signed, in whose place others have come by and by.
-    /// Where somebody wanted the earlier one gone, both were made at once.
+    /// Whether certificates from the previous CA may still be in use after a gradual rotation. After a forced
+    /// replacement, both CAs were created together and this is false.
     pub(super) fn follow_another(&self, now: Timestamp) -> Result<bool, TlsFailed> {
         let [current, next] = [&self.current, &self.next].map(|it| begins(&it.certificate));
         Ok(next? > current? && !self.is_next_known(now)?)
     }
 
-    /// Whether both can sign.
+    /// Whether both CA certificates parse and match their keys.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         let mut pairs = [&self.current, &self.next].into_iter();
@@ -185,7 +191,7 @@ impl Authorities {
         self.current.issue(holder, now)
     }
 
-    /// Whether this is one of them, or one that the operator has made earlier for the same cluster.
+    /// Whether `authority` is one of these CAs, or an earlier CA that the operator generated for the same cluster.
     pub(super) fn include(&self, authority: &str) -> bool {
         let both = [&self.current, &self.next].map(|it| it.certificate.as_str());
         let cluster = || cluster_of(authority);
@@ -193,7 +199,7 @@ impl Authorities {
             || cluster().is_some() && both.iter().any(|it| cluster_of(it) == cluster())
     }
 
-    /// The one of them that has signed this.
+    /// Returns the CA that signed `certificate`, if it is one of these.
     pub(super) fn signer_of(&self, certificate: &str) -> Option<&Pair> {
         let mut both = [&self.current, &self.next].into_iter();
         both.find(|it| leads_to(certificate, &it.certificate))
@@ -201,13 +207,14 @@ impl Authorities {
 }
 
 impl Pair {
-    /// Whether this authority has signed it, or one that leads to it.
+    /// Whether the CA certificate `authority` signed this certificate or one of its intermediates.
     #[must_use]
     pub fn is_signed_by(&self, authority: &str) -> bool {
         leads_to(&self.certificate, authority)
     }
 
-    /// Whether this authority has signed it, for a key that all clients know, and it lasts for long enough.
+    /// Whether the certificate needs no renewal: `authority` signed it, its key is not Ed25519, and it does not expire
+    /// soon.
     pub(super) fn is_up_to_date(
         &self,
         authority: &Self,
@@ -219,21 +226,22 @@ impl Pair {
             && !is_for_ed25519(&self.certificate))
     }
 
-    /// Whether the operator has made it with a key as it makes none any more: clients with gRPC's or Java's TLS do
-    /// not know that kind. An authority that somebody brought is his own affair.
+    /// Whether this is an operator-generated CA with an Ed25519 key, which gRPC and Java clients do not support.
+    /// User-provided CAs do not count.
     fn is_of_earlier_kind(&self) -> bool {
         is_for_ed25519(&self.certificate) && cluster_of(&self.certificate).is_some()
     }
 
-    /// Has the authority whose certificate this is sign one for a server with these names.
+    /// Issues a server certificate for `names`, using this pair as the CA.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    ///
+    /// See [`TlsError`].
     pub fn sign_server(&self, names: &[String], now: Timestamp) -> Result<Self, TlsFailed> {
         self.issue(&Holder::Server(names), now)
     }
 
-    /// What the one who has this certificate of an authority signs.
+    /// Issues a certificate with a new key for `holder`, using this pair as the CA.
     pub(super) fn issue(&self, holder: &Holder<'_>, now: Timestamp) -> Result<Self, TlsFailed> {
         self.issue_for(&new_key()?, holder, now)
     }
@@ -250,7 +258,7 @@ impl Pair {
             Holder::Server(names) => {
                 let mut wanted = CertificateParams::new(names.to_vec())?;
                 wanted.distinguished_name = common_name("etcd");
-                // With earlier configurations etcd's gateway for JSON calls the member itself with it.
+                // In configurations of earlier releases, etcd's gRPC gateway also uses it as a client certificate.
                 wanted.extended_key_usages =
                     vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
                 wanted
@@ -294,7 +302,8 @@ pub(super) fn authority_with(
     Ok(Pair { certificate: wanted.self_signed(key)?.pem(), key: key.serialize_pem() })
 }
 
-/// Drawn through libc, whose random numbers a simulation may fix; nothing else can fail.
+/// Generates an ECDSA P-256 key. Randomness comes from libc, so a simulation can seed it, and it is the only thing that
+/// can fail.
 fn new_key() -> Result<KeyPair, TlsFailed> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256);
     key.map_err(|_| TlsFailed::Random(getrandom::Error::UNEXPECTED))

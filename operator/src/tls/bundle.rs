@@ -8,7 +8,7 @@ const END: &str = "-----END CERTIFICATE-----";
 /// The first bytes of a DER certificate.
 const DER_PREFIX: &[u8] = &[0x30, 0x82];
 
-/// The file has no certificate, or a damaged one.
+/// The error for a CA bundle that has no certificate, or a damaged one.
 #[derive(Debug, thiserror::Error)]
 #[error("the file is not a certificate bundle")]
 pub(crate) struct InvalidBundle;
@@ -16,7 +16,7 @@ pub(crate) struct InvalidBundle;
 /// One certificate of a bundle.
 pub(crate) struct BundleEntry {
     pub(crate) der: CertificateDer<'static>,
-    /// A block that is valid PEM keeps its bytes, because the pod template hash depends on them.
+    /// The certificate as PEM. A valid block keeps its original bytes, because the pod template hash depends on them.
     pub(crate) pem: String,
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidBundle
     entries.filter(|entries| !entries.is_empty()).ok_or(InvalidBundle)
 }
 
-/// Reads the block whose content starts at `rest`.
+/// Parses one PEM block. `rest` is the text after its `BEGIN` line.
 fn read_block(rest: &str) -> Option<BundleEntry> {
     let (content, _) = rest.split_once(END)?;
     let original = format!("{BEGIN}{content}{END}\n");

@@ -1,7 +1,6 @@
-//! What a certificate says, and whether it can be used.
+//! Parses X.509 certificates and validates user-provided ones.
 //!
-//! Owns: reading certificates, and the check of those that users bring.
-//! Always holds: a certificate that passes is one with which clients reach the members.
+//! Invariants: clients can connect to the members with any certificate that passes validation.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
@@ -22,21 +21,21 @@ use x509_parser::{
 use super::{Pair, TlsFailed};
 use crate::hex;
 
-/// The certificate that a user brings for the members.
+/// A server certificate for the members that the user or cert-manager provides.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalCertificate {
     /// The certificate and its key.
     pub server: Pair,
-    /// Who has signed it; empty where clients trust those anyway.
+    /// The PEM certificates of its CAs. Empty if a public CA signed it.
     pub authorities: Vec<String>,
 }
 
-/// The certificate that a member shows to clients.
+/// The issuer and expiry of the certificate that a member presented in a TLS handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
-    /// Who has signed it, as `CN=demo-ca-1`.
+    /// The issuer's distinguished name, such as `CN=demo-ca-1`.
     pub signer: String,
-    /// When it ends.
+    /// The time at which the certificate expires.
     pub not_after: Timestamp,
 }
 
@@ -52,16 +51,17 @@ impl Shown {
 }
 
 impl ExternalCertificate {
-    /// Who has signed the certificate, as `CN=demo-ca-1`.
+    /// Returns the issuer's distinguished name, such as `CN=demo-ca-1`.
     #[must_use]
     pub fn signer(&self) -> Option<String> {
         read(&self.server.certificate, |it| it.issuer().to_string()).ok()
     }
 
-    /// Whether it can be used under one of these names, and under which.
+    /// Checks that the certificate matches its key, chains to a trusted CA, and is valid at `now` for one of `names`.
     ///
     /// # Errors
-    /// [`TlsFailed`], with what is wrong.
+    ///
+    /// Returns a [`TlsError`] that describes the problem.
     pub fn check(&self, names: &[String], now: Timestamp) -> Result<(), TlsFailed> {
         let provider = Arc::new(ring::default_provider());
         let chain = chain(&self.server.certificate)?;
@@ -90,21 +90,27 @@ impl ExternalCertificate {
     }
 }
 
-/// What is wrong with a certificate, and what helps.
+/// Translates a rustls error into a message that says what is wrong with the certificate and how to fix it.
 fn in_words(server: &Pair, error: &rustls::Error, now: Timestamp) -> String {
     const KNOWN: [(&str, &str); 5] = [
-        ("CaUsedAsEndEntity", "it is that of an authority (CA:TRUE), have that sign another one"),
+        (
+            "CaUsedAsEndEntity",
+            "it is a CA certificate (CA:TRUE): use that CA to issue a server certificate",
+        ),
         (
             "UnsupportedCertVersion",
-            "it is of version 1 of X.509, which has no names of hosts: sign it with extensions, as `openssl x509 -req -extfile` does",
+            "it is an X.509 version 1 certificate, which has no subject alternative names: sign \
+             it with extensions, as `openssl x509 -req -extfile` does",
         ),
         (
             "KeyMismatch",
-            "tls.key is not the key of the first certificate in tls.crt: that of the members comes first, then those between it and the authority",
+            "tls.key is not the key of the first certificate in tls.crt: put the server \
+             certificate first, then any intermediates",
         ),
         (
             "UnknownIssuer",
-            "no certificate in ca.crt has signed it: put its authority there, and those between the two behind it in tls.crt",
+            "no certificate in ca.crt has signed it: add its CA to ca.crt, and append any \
+             intermediates to tls.crt",
         ),
         (
             "failed to parse private key",
@@ -117,11 +123,11 @@ fn in_words(server: &Pair, error: &rustls::Error, now: Timestamp) -> String {
         let wrong = read(&server.certificate, |it| {
             let (begin, end) = (it.validity().not_before, it.validity().not_after);
             if end.timestamp() < now.as_second() {
-                format!("it has expired on {end}")
+                format!("it expired on {end}")
             } else if begin.timestamp() > now.as_second() {
-                format!("it is valid only from {begin} on")
+                format!("it is not valid before {begin}")
             } else {
-                "one behind it in tls.crt has expired, or is not valid yet".to_owned()
+                "an intermediate certificate in tls.crt has expired, or is not valid yet".to_owned()
             }
         });
         return wrong.unwrap_or(told);
@@ -133,7 +139,7 @@ fn in_words(server: &Pair, error: &rustls::Error, now: Timestamp) -> String {
     plain.unwrap_or(&told).to_owned()
 }
 
-/// The first of these names that a certificate is for.
+/// Returns the first of `names` that the certificate's SANs cover.
 pub(super) fn name_for(
     certificate: &str,
     names: &[String],
@@ -152,41 +158,42 @@ pub(super) fn name_for(
             )));
         }
         return Err(TlsFailed::Unsound(format!(
-            "it is for {}; clients connect to {wanted}",
+            "it is valid for {}, but clients connect to {wanted}",
             has.join(", ")
         )));
     };
     ServerName::try_from(name.clone()).map_err(|_| TlsFailed::Name(name.clone()))
 }
 
-/// When a certificate ends.
+/// Returns the time at which a PEM certificate expires.
 ///
 /// # Errors
-/// [`TlsFailed::NotACertificate`].
+///
+/// [`TlsError::NotACertificate`].
 pub fn expires(certificate: &str) -> Result<Timestamp, TlsFailed> {
     let end = read(certificate, |it| it.validity().not_after.timestamp())?;
     Timestamp::from_second(end).map_err(|_| TlsFailed::NotACertificate("tls.crt"))
 }
 
-/// Since when it is valid.
+/// Returns the time from which a PEM certificate is valid.
 pub(super) fn begins(certificate: &str) -> Result<Timestamp, TlsFailed> {
     let begin = read(certificate, |it| it.validity().not_before.timestamp())?;
     Timestamp::from_second(begin).map_err(|_| TlsFailed::NotACertificate("tls.crt"))
 }
 
-/// Whether its key is of Ed25519, which BoringSSL, and with it gRPC for Python, C++, Ruby and PHP, does not offer, and
-/// Netty cannot read.
+/// Whether the certificate has an Ed25519 key. BoringSSL (used by gRPC for Python, C++, Ruby and PHP) does not offer
+/// it, and Netty cannot read it.
 pub(super) fn is_for_ed25519(certificate: &str) -> bool {
     let is = read(certificate, |it| it.public_key().algorithm.algorithm == OID_SIG_ED25519);
     is.unwrap_or_default()
 }
 
-/// End of the name of an authority with this public key, by which those are known that the operator has made.
+/// Returns the common name suffix, derived from the public key, that identifies an operator-generated CA.
 pub(super) fn mark_of(key: &[u8]) -> String {
     format!("-ca-{}", hex::encoded(&Sha1::digest(key)[..4]))
 }
 
-/// For which cluster the operator has made this authority; None for one of somebody else.
+/// Returns the cluster for which the operator generated this CA, or `None` for any other CA.
 pub(super) fn cluster_of(authority: &str) -> Option<String> {
     let made = read(authority, |it| {
         let mark = mark_of(&it.public_key().subject_public_key.data);
@@ -196,12 +203,12 @@ pub(super) fn cluster_of(authority: &str) -> Option<String> {
     made.ok().flatten()
 }
 
-/// The names that a certificate is for.
+/// Returns the DNS names and IP addresses in a certificate's SANs.
 pub(super) fn names_of(certificate: &str) -> Result<BTreeSet<String>, TlsFailed> {
     read(certificate, names_in)
 }
 
-/// Whether an authority has signed a certificate, or one that leads to it.
+/// Whether the CA `authority` signed any certificate in the chain `certificate`.
 pub(super) fn leads_to(certificate: &str, authority: &str) -> bool {
     let authority = chain(authority).unwrap_or_default();
     let authority = authority.first().map(|it| parse_x509_certificate(it));
@@ -215,7 +222,7 @@ pub(super) fn leads_to(certificate: &str, authority: &str) -> bool {
     chain(certificate).unwrap_or_default().iter().any(signed)
 }
 
-/// Each certificate of a text by itself.
+/// Splits a PEM bundle into its individual certificates.
 #[must_use]
 pub fn split(bundle: &str) -> Vec<String> {
     const END: &str = "-----END CERTIFICATE-----";

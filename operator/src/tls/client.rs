@@ -1,7 +1,4 @@
-//! The client's side of a connection over TLS.
-//!
-//! Owns: whom it trusts, what it shows, and under which name it expects a member.
-//! Always holds: a member that cannot prove who it is gets no request.
+//! The TLS client for connections to members. No request is sent to a member whose certificate fails verification.
 
 use std::{
     fmt,
@@ -31,7 +28,7 @@ use super::{
     certificate::{chain, name_for, roots},
 };
 
-/// With what to connect to the members of one cluster.
+/// The TLS configuration for connecting to the members of one cluster.
 #[derive(Clone)]
 pub struct TlsClient {
     config: Arc<ClientConfig>,
@@ -46,21 +43,23 @@ impl fmt::Debug for TlsClient {
 }
 
 impl TlsClient {
-    /// Shows `own`, if there is one, to a server that has a certificate by one of `authorities`: all of them have
-    /// the same one, for the name.
+    /// Creates a client that trusts `authorities`, expects the server name `name`, and presents `own`, if given, as its
+    /// client certificate. All members share one server certificate.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    ///
+    /// See [`TlsError`].
     pub fn new(authorities: &[String], own: Option<&Pair>, name: &str) -> Result<Self, TlsFailed> {
         let name = ServerName::try_from(name.to_owned());
         let name = name.map_err(|error| TlsFailed::Name(error.to_string()))?;
         Self::expecting(authorities, own, name)
     }
 
-    /// The same for the server that has this certificate, under the first of these names that it has.
+    /// Creates a client that expects the first of `names` that the certificate `server` is valid for.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    ///
+    /// See [`TlsError`].
     pub fn of_server(
         authorities: &[String],
         own: Option<&Pair>,
@@ -94,25 +93,25 @@ impl TlsClient {
         Ok(Self { config: Arc::new(config), name, shown: Arc::default() })
     }
 
-    /// The same for one server, which has yet to show its certificate.
+    /// Returns a copy that has not recorded a server certificate yet, for use with a single server.
     #[must_use]
     pub fn afresh(&self) -> Self {
         Self { shown: Arc::default(), ..self.clone() }
     }
 
-    /// What the first server has shown that was greeted.
+    /// Returns the server certificate from the first successful handshake.
     #[must_use]
     pub fn shown(&self) -> Option<&Shown> {
         self.shown.get()
     }
 
-    /// The name under which it expects the server.
+    /// Returns the server name that the client verifies.
     #[must_use]
     pub fn name(&self) -> String {
         self.name.to_str().into_owned()
     }
 
-    /// Opens connections to this address, for a channel of tonic.
+    /// Returns a tonic connector that opens TLS connections to the address `to`.
     #[must_use]
     pub fn connector(
         &self,
@@ -135,10 +134,11 @@ impl TlsClient {
         })
     }
 
-    /// Greets the server at the other end.
+    /// Performs the TLS handshake on `stream` and records the server's certificate.
     ///
     /// # Errors
-    /// When either side does not trust the other, or the connection breaks.
+    ///
+    /// Fails if either side rejects the other's certificate, or the connection breaks.
     pub async fn greet<S>(&self, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -149,7 +149,7 @@ impl TlsClient {
         if self.shown.get().is_none()
             && let Some(shown) = certificates.and_then(|it| Shown::read(it.first()?))
         {
-            // Another connection may have come first, to the same server.
+            // Another connection to the same server may have set it first.
             let _ = self.shown.set(shown);
         }
         Ok(stream)

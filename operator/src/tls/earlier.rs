@@ -1,6 +1,5 @@
-//! Certificates as earlier releases made them, and those of a company.
-//!
-//! Owns: keys of Ed25519, which BoringSSL and Netty do not know.
+//! Test fixtures with Ed25519 keys, which BoringSSL and Netty do not support: the certificates of earlier releases, and
+//! an external CA.
 
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, PKCS_ED25519};
@@ -17,12 +16,12 @@ fn key() -> KeyPair {
 fn authorities(now: Timestamp) -> Authorities {
     let made = |years: i64| {
         let lives = SignedDuration::from_hours(24 * 365 * years);
-        authority_with(&key(), "demo", now, lives).expect("an authority")
+        authority_with(&key(), "demo", now, lives).expect("a CA")
     };
     Authorities { current: made(10), next: made(20) }
 }
 
-/// What a cluster began with.
+/// Returns the CAs and certificates of a cluster that an earlier release created.
 pub(super) fn begun(names: &[String], now: Timestamp) -> (Signers, InUse) {
     let signers = Signers { clients: authorities(now), peers: authorities(now) };
     let first = InUse::first(&Wanted {
@@ -51,7 +50,7 @@ pub(super) fn begun(names: &[String], now: Timestamp) -> (Signers, InUse) {
     (signers, in_use)
 }
 
-/// An authority that the operator has not made.
+/// Generates a CA that the operator does not recognize as its own.
 pub(super) fn of_a_company(now: Timestamp) -> Pair {
     let key = key();
     let mut wanted = CertificateParams::default();
@@ -60,6 +59,6 @@ pub(super) fn of_a_company(now: Timestamp) -> Pair {
     let year = |at: Timestamp| i32::from(at.to_zoned(jiff::tz::TimeZone::UTC).year());
     wanted.not_before = rcgen::date_time_ymd(year(now) - 1, 1, 1);
     wanted.not_after = rcgen::date_time_ymd(year(later), 1, 1);
-    let certificate = wanted.self_signed(&key).expect("an authority");
+    let certificate = wanted.self_signed(&key).expect("a CA");
     Pair { certificate: certificate.pem(), key: key.serialize_pem() }
 }

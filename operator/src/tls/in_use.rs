@@ -1,7 +1,4 @@
-//! Which certificates are in use.
-//!
-//! Owns: what everybody has, and what can be told from it.
-//! Deliberately does not know: where certificates are kept, and how members get them.
+//! The certificates and trust bundles that a cluster currently uses.
 
 mod of_user;
 mod order;
@@ -15,34 +12,35 @@ pub use wanted::{Others, Wanted};
 use super::{ExternalCertificate, Pair, Signers};
 use crate::hex;
 
-/// What members and clients have.
+/// The certificates and trust bundles that a cluster's members and clients currently use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InUse {
-    /// What every member shows to clients.
+    /// The server certificate that every member presents to clients.
     pub server: Pair,
-    /// Whom clients trust.
+    /// The CAs that clients trust.
     pub authorities: Vec<String>,
-    /// When anything of this was changed last.
+    /// The time of the last change to any certificate or trust bundle.
     pub changed: Timestamp,
-    /// What the operator shows to members.
+    /// The operator's client certificate.
     pub operator: Pair,
-    /// What users show to members.
+    /// The client certificate for applications.
     pub user: Pair,
-    /// What a member shows to itself when it hands on a request in JSON. It names nobody: etcd would take the name for
-    /// whoever has asked, unless a header of his tells where he comes from. Earlier releases had none.
+    /// The client certificate with which a member's gRPC gateway calls the member itself. It has no common name,
+    /// because etcd would attribute callers' requests to that user unless they carry a forwarding header. Earlier
+    /// releases had none.
     pub gateway: Option<Pair>,
-    /// Whom members trust when clients come.
+    /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,
-    /// What a member shows to another one that comes.
+    /// The server certificate for incoming peer connections.
     pub peer: Pair,
-    /// What it shows when it comes itself.
+    /// The client certificate for outgoing peer connections.
     pub peer_client: Pair,
-    /// Whom members trust among themselves.
+    /// The CAs that members trust for peer certificates.
     pub peers_accepted: Vec<String>,
 }
 
 impl InUse {
-    /// Whether all of it can be used.
+    /// Whether every certificate parses and matches its key, and at least one client CA is trusted.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         let Self { server, operator, user, gateway, peer, peer_client, .. } = self;
@@ -50,7 +48,7 @@ impl InUse {
         pairs.chain(gateway).all(Pair::is_whole) && !self.accepted.is_empty()
     }
 
-    /// Whether somebody is trusted no more with what comes next.
+    /// Whether `next` removes a CA from the bundle that clients or peers trust.
     #[must_use]
     pub fn forgets_with(&self, next: &Self) -> bool {
         let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));
@@ -58,7 +56,8 @@ impl InUse {
             || fewer(&self.peers_accepted, &next.peers_accepted)
     }
 
-    /// What members show, if somebody else has signed it; what these have signed they can sign again.
+    /// Returns the server certificate if an external CA signed it. One from the cluster's own CAs can simply be
+    /// reissued.
     #[must_use]
     pub fn brought(&self, signers: &Signers) -> Option<ExternalCertificate> {
         let ours = signers.clients.signer_of(&self.server.certificate);
@@ -68,7 +67,7 @@ impl InUse {
         })
     }
 
-    /// Whether clients are let in with what somebody else has signed.
+    /// Returns whether members accept client certificates from external CAs.
     #[must_use]
     pub fn others(&self, signers: &Signers) -> Others {
         let mut accepted = self.accepted.iter();
@@ -79,7 +78,7 @@ impl InUse {
         }
     }
 
-    /// A name for whom members trust: another one for every other list.
+    /// Returns a short hash of the CAs that members trust, used to name the CA bundle ConfigMap.
     #[must_use]
     pub fn accepted_id(&self) -> String {
         let hash = Sha1::digest(self.accepted.concat() + &self.peers_accepted.concat());

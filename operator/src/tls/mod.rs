@@ -1,10 +1,8 @@
-//! TLS between clients and members.
+//! Certificate management for TLS and mTLS: issuing, rotation, trust bundles and the operator's TLS client. This module
+//! is independent of Kubernetes and of where certificates are stored.
 //!
-//! Owns: certificates, from their making to their end: who signs them, whom members and clients trust, and the
-//! client's side of a connection.
-//! Always holds: nobody is shown a certificate before all whom it concerns trust its signer. What is offered is
-//! checked before it is used.
-//! Deliberately does not know: Kubernetes, and where any of it is kept.
+//! Invariants: a certificate is presented only after every party that verifies it trusts its CA. A user-provided
+//! certificate is validated before it is used.
 
 mod authority;
 mod bundle;
@@ -26,15 +24,15 @@ pub use client::TlsClient;
 pub use in_use::{InUse, Others, Wanted};
 pub use state::{Certificates, CertificatesState};
 
-/// What [`ExternalCertificate`] is called in earlier builds.
+/// The former name of [`ExternalCertificate`].
 pub type Own = ExternalCertificate;
 
 /// A certificate and its private key, both in PEM.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pair {
-    /// The certificate, with those that lead to its authority behind it.
+    /// The PEM certificate, followed by any intermediate certificates.
     pub certificate: String,
-    /// The key.
+    /// The PEM private key.
     pub key: String,
 }
 
@@ -44,25 +42,25 @@ impl fmt::Debug for Pair {
     }
 }
 
-/// Why a certificate cannot be made or used.
+/// An error in issuing, parsing or validating a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsFailed {
-    /// The operating system gives no random numbers.
-    #[error("failed to draw a private key: {0}")]
+    /// The operating system failed to provide random numbers.
+    #[error("failed to generate a private key: {0}")]
     Random(getrandom::Error),
-    /// What is to be signed, or who is to sign it, is not as it should be.
-    #[error("failed to make a certificate")]
+    /// Signing failed because the certificate parameters or the issuer are invalid.
+    #[error("failed to issue a certificate")]
     Make(#[from] rcgen::Error),
-    /// It is none.
+    /// The named file is not a PEM certificate.
     #[error("{0} is not a certificate in PEM")]
     NotACertificate(&'static str),
-    /// There is no key.
+    /// The named file is not a PEM private key.
     #[error("{0} is not a private key in PEM")]
     NotAKey(&'static str),
-    /// A certificate that does not go with its key, or is not valid for whom it is to serve.
+    /// The certificate does not match its key, or fails verification.
     #[error("the certificate cannot be used: {0}")]
     Unsound(String),
-    /// Nobody connects to a server with such a name.
+    /// The server name is not a valid DNS name.
     #[error("{0} is not a DNS name")]
     Name(String),
 }

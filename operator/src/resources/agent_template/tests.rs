@@ -1,4 +1,4 @@
-//! Whole pods, for clusters whose users say much of their members.
+//! Tests of rendered agent pods for clusters with a customized pod template.
 
 use k8s_openapi::api::core::v1::Pod;
 
@@ -69,7 +69,7 @@ fn the_first_pod_on_a_volume_runs_where_the_member_may() {
     let near = [
         term(json!({"app": "cache"})),
         term(json!({"app": "shop"})),
-        // No pod but a member has it, so no first pod could ever be near one.
+        // Only members have this label, so the restore pod could never satisfy the term.
         term(json!({"app.kubernetes.io/name": "etcd"})),
     ];
     let spread = json!([{
@@ -89,7 +89,7 @@ fn the_first_pod_on_a_volume_runs_where_the_member_may() {
     assert_eq!(first["affinity"]["nodeAffinity"][required], on_ssd);
     assert_eq!(first["affinity"]["podAffinity"][required], json!(near[..2]));
     assert_eq!(first["topologySpreadConstraints"], spread);
-    // A backup goes to a volume that may be elsewhere.
+    // The backup volume may be on another node.
     let beside = &backup(&desired, None)["spec"];
     let preferred = "preferredDuringSchedulingIgnoredDuringExecution";
     let preferred = &beside["affinity"]["nodeAffinity"][preferred][0]["preference"];
@@ -125,16 +125,16 @@ fn pods_have_what_a_mesh_or_a_policy_asks_for_and_are_no_members() {
         annotations.remove("kubectl.kubernetes.io/default-container");
         annotations.remove(crate::resources::agent_pod::PEER_URL);
         assert_eq!(json!(annotations), json!({"linkerd.io/inject": "disabled"}));
-        assert!(pod["spec"]["readinessGates"][0].is_object(), "it gets no clients");
+        assert!(pod["spec"]["readinessGates"][0].is_object(), "the pod must never become ready");
     }
-    // A budget of the user's own that counted it would allow no drain while a backup is made.
+    // A user's PodDisruptionBudget that selected the backup pod would block drains during a backup.
     let labels = &backup["metadata"]["labels"];
     assert_eq!(labels["app"], Value::Null);
     assert_eq!(labels["app.kubernetes.io/part-of"], Value::Null);
     assert_eq!(restore["metadata"]["labels"]["app"], "shop");
 }
 
-/// The scheduler goes by the anti-affinity of pods that run, too.
+/// The scheduler also honors the anti-affinity of pods that are already running.
 #[test]
 fn no_member_keeps_away_from_a_backup() {
     let equal = |key: &str, value: &str| json!({"labelSelector": {"matchLabels": {key: value}}});
@@ -165,10 +165,13 @@ fn no_member_keeps_away_from_a_backup() {
     }
     let earlier = json!({"metadata": {"labels": {instance: "demo"}}});
     let earlier: Pod = serde_json::from_value(earlier).expect("a pod");
-    assert!(cluster_of_backup(&earlier).is_some(), "of an earlier release");
+    assert!(
+        cluster_of_backup(&earlier).is_some(),
+        "a pod of an earlier release must be recognized"
+    );
 }
 
-/// A LimitRange compares both with its least amounts, and one with the other.
+/// A LimitRange checks requests and limits against its minimums, and against each other.
 #[test]
 fn containers_ask_for_what_members_do() {
     let requests = json!({"cpu": "1", "memory": "2Gi"});
@@ -205,19 +208,19 @@ fn no_request_is_above_its_limit_and_a_snapshot_has_room() {
         limit.parse::<i64>().ok()
     };
     assert!(limit(&large) > gibibytes(4), "{large}");
-    // Whatever a pod writes counts against the limits of all its containers.
+    // The pod's disk usage counts against the combined limits of its containers.
     let pod = restore(&desired, gibibytes(4));
     assert!(limit(&resources(&pod)) > gibibytes(4), "{pod}");
     assert!(limit(&pod["spec"]["initContainers"][0]["resources"]) > gibibytes(4));
     let unknown = resources(&backup(&desired, None));
     assert_eq!(unknown["limits"], json!({"cpu": "50m", "memory": "100Mi"}));
-    // Some nodes have none to give, and some namespaces have a limit of their own.
+    // Some nodes do not track ephemeral storage, and some namespaces have their own limit.
     let free = resources(&backup(&wanted(json!({})), gibibytes(4)));
     assert_eq!(free["requests"], json!({"cpu": "100m", "memory": "128Mi"}));
     assert_eq!(free["limits"], json!({}));
     let requests = json!({"requests": {"ephemeral-storage": "1Gi"}});
     let asking = resources(&backup(&wanted(json!({"resources": requests})), gibibytes(4)));
-    assert!(limit(&asking) > gibibytes(4), "no request goes without a limit");
+    assert!(limit(&asking) > gibibytes(4), "a request must come with a limit");
 }
 
 #[test]
