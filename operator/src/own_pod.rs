@@ -1,7 +1,4 @@
-//! The pod that the operator runs in.
-//!
-//! Owns: finding out the operator's own image, in which pods that make and fetch backups run.
-//! Always holds: an API server that does not answer is asked again, until it has said yes or no.
+//! Looks up the operator's own image, which backup and restore pods also run.
 
 use std::time::Duration;
 
@@ -12,13 +9,14 @@ use tracing::warn;
 
 use crate::causes::chain;
 
-/// The operator's container in all manifests. Others may be added to the pod, and come first.
+/// Name of the operator's container in all manifests. Injected sidecars may come before it.
 const CONTAINER: &str = "operator";
 
-/// Between two questions.
+/// Delay between attempts to read the pod.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// The image of the operator's container in this pod. None when there is no such pod, or it may not be read.
+/// Returns the image of the operator's container, retrying on transient errors. `None` if the pod does not exist or
+/// access is forbidden.
 pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<String> {
     let pods: Api<Pod> = Api::namespaced(kube.clone(), namespace);
     let mut told = false;
@@ -30,11 +28,14 @@ pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<Stri
         let is_answer = matches!(&failure, kube::Error::Api(it) if [403, 404].contains(&it.code));
         let why = chain(&failure);
         if is_answer {
-            warn!(why, "failed to find out the operator's own image: backups need --agent-image");
+            warn!(
+                why,
+                "failed to determine the operator's own image: set --agent-image to enable backups"
+            );
             return None;
         }
         if !told {
-            warn!(why, "failed to find out the operator's own image, trying again");
+            warn!(why, "failed to determine the operator's own image, retrying");
         }
         told = true;
         sleep(AGAIN).await;

@@ -1,7 +1,6 @@
-//! A page that a member serves over HTTP beside its clients' port.
+//! A minimal HTTP GET over an existing connection, and a parser for Prometheus metrics.
 //!
-//! Owns: one request on a connection that somebody else has opened, and one number on a page of metrics.
-//! Always holds: the whole of it is bounded in time and size.
+//! Invariants: every request is bounded in time and response size.
 
 use std::time::Duration;
 
@@ -14,26 +13,25 @@ use hyper::{
 };
 use tokio::time::timeout;
 
-/// Time for the request and its answer. A member that is well takes milliseconds.
+/// Timeout for the request and its response. A healthy member takes milliseconds.
 const WITHIN: Duration = Duration::from_secs(1);
-/// etcd's metrics are some 60 KiB.
+/// The maximum response size. etcd's metrics are about 60 KiB.
 const AT_MOST: usize = 4 << 20;
 
-/// Why there is no page.
+/// The error of an HTTP GET request.
 #[derive(Debug, thiserror::Error)]
 pub enum PageFailed {
-    /// The connection broke, or was none of HTTP.
-    #[error("failed to ask for {path}")]
+    /// The connection broke, or the peer does not speak HTTP.
+    #[error("failed to GET {path}")]
     Http {
-        /// What was asked for.
+        /// The requested path.
         path: String,
-        /// Why not.
         source: hyper::Error,
     },
-    /// It was cut off, too long, or not text.
+    /// The response body was truncated, too large, or not UTF-8.
     #[error("failed to read {0}")]
     Body(String),
-    /// No answer came.
+    /// The request timed out.
     #[error("no answer within {WITHIN:?}")]
     Silent,
     /// The connection could not be opened.
@@ -41,10 +39,11 @@ pub enum PageFailed {
     Connect(#[source] std::io::Error),
 }
 
-/// Asks for a page on this connection and closes it.
+/// Sends a GET request for `path`, returns the response body and closes the connection.
 ///
 /// # Errors
-/// See [`PageFailed`].
+///
+/// See [`HttpGetError`].
 pub async fn read<C>(connection: C, host: &str, path: &str) -> Result<String, PageFailed>
 where
     C: Read + Write + Unpin + Send + 'static,
@@ -67,15 +66,14 @@ where
     timeout(WITHIN, asked).await.unwrap_or(Err(PageFailed::Silent))
 }
 
-/// The value of a metric without labels, as a whole number (Prometheus documentation, "Exposition
-/// formats").
+/// Parses the integer value of a metric without labels (Prometheus documentation, "Exposition formats").
 #[must_use]
 pub fn metric(page: &str, name: &str) -> Option<u64> {
     let mut lines = page.lines();
     number(lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?)
 }
 
-/// The value of a metric that has this label, written as `NAME="VALUE"`.
+/// Parses the value of the metric that has `label`, given as `NAME="VALUE"`.
 pub(crate) fn labelled(page: &str, name: &str, label: &str) -> Option<u64> {
     let mut lines = page.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('{'));
     lines.find_map(|line| {

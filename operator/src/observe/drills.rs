@@ -1,8 +1,6 @@
-//! The cluster that is made for a drill of another one's backups.
+//! Observes the temporary EtcdCluster that a drill (restore test) creates. See [`drill`](crate::backup::drill).
 //!
-//! Owns: what matters of it.
-//! Always holds: one of the same name that belongs to somebody else is not seen, and so never deleted.
-//! Deliberately does not know: what a drill is waiting for; see [`drill`](crate::backup::drill).
+//! Invariants: an EtcdCluster with the same name but another owner is ignored, so it is never deleted.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -13,25 +11,24 @@ use crate::{
     identity::{DRILL_ANNOTATION, Identity},
 };
 
-/// A cluster that was made for a drill.
+/// The temporary EtcdCluster of a drill (restore test).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DrillCluster {
-    /// Its UID.
     pub uid: String,
-    /// The backup that it begins with.
+    /// Name of the backup that the cluster is restored from.
     pub backup: String,
-    /// When it was created.
     pub created: Timestamp,
-    /// Whether it is being deleted.
+    /// Whether the cluster is being deleted.
     pub terminating: bool,
-    /// What the comparison has shown, once there was one: what it lacks, or why nothing could be compared, if anything.
+    /// Result of comparing the restored data with the backup, once available. `Ok` means passed, with an optional note
+    /// on what is missing; `Err` holds the failure message.
     pub compared: Option<Result<Option<String>, String>>,
-    /// What keeps it from being compared.
+    /// Message of the cluster's `Degraded` condition, if that is `True`.
     pub trouble: Option<String>,
 }
 
 impl DrillCluster {
-    /// What matters of the cluster, if it was made for a drill of this one.
+    /// Returns `None` unless `cluster` is a drill cluster owned by `identity`.
     pub(crate) fn of(cluster: &EtcdCluster, identity: &Identity) -> Option<Self> {
         let backup = cluster.annotations().get(DRILL_ANNOTATION)?;
         if !is_owned_by(cluster, &identity.uid) {

@@ -1,7 +1,7 @@
-//! The pod that stores every write of a cluster.
+//! Observes the log archiver, the pod that streams every etcd write to the backup store.
 //!
-//! Owns: how it is, as the kubelet tells.
-//! Always holds: it follows while its own container is ready. What it said last is of the container before.
+//! Invariants: the archiver counts as storing writes exactly while its agent container is ready and its pod is not
+//! being deleted.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
@@ -15,29 +15,28 @@ use crate::{
     resources::{agent_pod::AGENT, follow_pod::MADE_FROM},
 };
 
-/// An agent that becomes ready stays so for at least this long.
+/// The minimum time for which the agent stays ready once it has become ready.
 const SHORTEST_READINESS: SignedDuration = SignedDuration::from_secs(15);
 
-/// Such a pod.
+/// The state of the log archiver pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Follower {
-    /// Its UID.
     pub uid: String,
-    /// By when it is to be gone, if it is being deleted. On a node that does not answer it stays, and says that all is well.
+    /// The pod's `deletionTimestamp`. On an unreachable node the pod stays past that time and still reports ready.
     pub gone_by: Option<Timestamp>,
-    /// Hash of what it was made from.
+    /// Hash of the inputs that the pod was rendered from.
     pub made_from: Option<String>,
-    /// Since when it does not follow; None while it does.
+    /// When the archiver stopped storing writes. `None` while it stores them.
     pub silent_since: Option<Timestamp>,
-    /// Why it does not, in its own words or the kubelet's.
+    /// Why the archiver is not storing writes: its termination message, or the scheduler's message.
     pub why: Option<String>,
-    /// Whether Kubernetes has ended it for good, as when its node ran out of room.
+    /// Whether the pod is in a terminal phase, for example after an eviction.
     pub is_over: bool,
-    /// When the pod was created, if another one may do better.
+    /// The pod's creation time, if the agent exited with `WANTS_POD` to ask for a new pod.
     pub outdated_since: Option<Timestamp>,
-    /// When the container was started that could not go on without another full backup.
+    /// Start time of the container that exited because it needs a new full backup.
     pub wants_backup: Option<Timestamp>,
-    /// Its IP address, while its container runs.
+    /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,
 }
 
@@ -78,23 +77,23 @@ impl Follower {
     }
 }
 
-/// What is known of the log of a cluster.
+/// The observed state of a cluster's continuous backup.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LogView {
-    /// The pod that writes it.
+    /// The log archiver pod, if it exists.
     pub follower: Option<Follower>,
-    /// Hash of what that should be made from; None while nobody can make it.
+    /// Hash of the inputs that the archiver pod should be rendered from. `None` while the pod cannot be rendered.
     pub made_from: Option<String>,
-    /// What the status says of it.
+    /// The current `status.backup.continuous`.
     pub known: ContinuousStatus,
-    /// Since when no pod has stored writes, if that was seen of an earlier pod or of this one.
+    /// When writes stopped being stored, tracked across replacements of the archiver pod.
     pub stalled_since: Option<Timestamp>,
     /// Whether the status reports `FallingBehind` already. Unlike `stalled_since`, this survives a restart of the operator.
     pub was_behind: bool,
 }
 
 impl LogView {
-    /// The reason of the condition `BackedUp` while writes are not stored.
+    /// Reason of the `BackedUp` condition while writes are not being stored.
     pub(crate) const FALLING_BEHIND: &str = "FallingBehind";
 
     pub(super) fn of(
@@ -120,7 +119,7 @@ impl LogView {
     }
 }
 
-/// How its container ended the last time.
+/// Returns the container's most recent termination.
 fn ended(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let states = [container.state.as_ref(), container.last_state.as_ref()];
     states.into_iter().flatten().find_map(|it| it.terminated.as_ref())

@@ -7,8 +7,8 @@ use crate::{etcd::MemberReport, identity::Identity};
 
 const FREE_PORTS: &str = "with hostNetwork, choose nodes on which ports 2379 to 2381 are free";
 
-/// Discards the answers of pods that belong to the observed membership, if that is not our cluster's. Returns whether it did,
-/// in which case the membership has to be read again.
+/// If the observed membership belongs to a foreign etcd cluster, discards that cluster's reports and returns `true`.
+/// The caller must then read the membership again.
 pub(super) fn discard(identity: &Identity, observed: &mut Observed) -> bool {
     let Membership::Known { cluster_id, members } = &observed.membership else {
         return false;
@@ -22,7 +22,8 @@ pub(super) fn discard(identity: &Identity, observed: &mut Observed) -> bool {
     discard_where(observed, |_, report| report.cluster_id == foreign)
 }
 
-/// Discards answers with another cluster ID from pods whose etcd container has exited. The other etcd need not have a leader.
+/// Discards reports with a foreign cluster ID from pods whose etcd container has exited. Works even if the foreign etcd
+/// has no leader.
 pub(super) fn discard_for_exited_pods(observed: &mut Observed) {
     let Some(recorded) = observed.status.cluster_id.clone() else { return };
     // After an in-place restore, the new cluster answers before the status has its ID.
@@ -55,7 +56,8 @@ fn discard_where(
     has_discarded
 }
 
-/// The explanation for a pod whose etcd could not open a port. An etcd with TLS that has the port does not answer the operator.
+/// Returns an explanation if the pod's etcd exited because a port is in use. This detects a foreign etcd with TLS,
+/// which does not answer the operator.
 pub(super) fn port_conflict(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
     exit.message

@@ -1,9 +1,7 @@
-//! Where a volume can be mounted, and whether such a place still exists.
+//! Checks whether any existing node matches a PersistentVolume's node affinity.
 //!
-//! Owns: comparing the node affinity of a volume with the nodes that there are.
-//! Always holds: only a volume that is bound to machines, all of which are no more, is called gone. One
-//! that belongs to a zone waits for the next node of that zone. What may not be read is unknown.
-//! Deliberately does not know: whether a member misses its volume.
+//! Invariants: a volume is reported as gone only if it was deleted, or is pinned to nodes that no longer exist. A zonal
+//! volume waits for the next node in its zone. If the operator cannot read volumes or nodes, the result is unknown.
 
 use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
@@ -19,8 +17,8 @@ impl ClaimView {
     }
 }
 
-/// Looks up the homes of those volumes for which the scheduler finds no node. In a calm cluster there
-/// are none, and nothing is read.
+/// Sets `home` on the PVC of each pod that is unschedulable because of its volume. Makes no API calls in a healthy
+/// cluster.
 pub async fn find_homes(kube: &Client, observed: &mut Observed) {
     let stuck: Vec<u32> = observed
         .pods
@@ -38,13 +36,13 @@ pub async fn find_homes(kube: &Client, observed: &mut Observed) {
     }
 }
 
-/// Has no node, and the volume is one of the reasons that the scheduler gives.
+/// Whether the pod has no node and the scheduler's message mentions a volume.
 fn waits_for_its_volume(pod: &PodView) -> bool {
     let trouble = pod.trouble.as_deref().unwrap_or_default();
     pod.node.is_none() && trouble.to_lowercase().contains("volume")
 }
 
-/// Takes volumes off a list that somebody has deleted since.
+/// Removes the names of PersistentVolumes that no longer exist from `names`.
 pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let mut there = Vec::new();
@@ -56,7 +54,7 @@ pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
     *names = there;
 }
 
-/// Where the volume of this name is at home.
+/// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
 pub async fn home(kube: &Client, volume: &str) -> Home {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let volume = match volumes.get_opt(volume).await {
@@ -73,7 +71,7 @@ pub async fn home(kube: &Client, volume: &str) -> Home {
         return Home::There;
     }
     let nodes: Api<Node> = Api::all(kube.clone());
-    // A node lists all images that it has: of a few thousand nodes, more than this process may take.
+    // List only metadata: a Node lists all of its images, so a few thousand would exceed the operator's memory limit.
     match nodes.list_metadata(&ListParams::default()).await {
         Ok(nodes) => among(&terms, &nodes.items),
         Err(_) => Home::Unknown,
@@ -85,8 +83,7 @@ fn among(terms: &[NodeSelectorTerm], nodes: &[PartialObjectMeta<Node>]) -> Home 
     if found || !terms.iter().all(is_bound_to_machines) { Home::There } else { Home::Gone }
 }
 
-/// All requirements of a term hold together, the terms by themselves (Kubernetes API reference,
-/// `NodeSelector`).
+/// Whether the node meets all requirements of `term` (Kubernetes API reference, `NodeSelector`).
 fn matches(term: &NodeSelectorTerm, node: &PartialObjectMeta<Node>) -> bool {
     let labels = term.match_expressions.iter().flatten();
     let fields = term.match_fields.iter().flatten();
@@ -102,13 +99,13 @@ fn holds(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
         "NotIn" => value.is_none_or(|value| values.all(|it| it != value)),
         "Exists" => value.is_some(),
         "DoesNotExist" => value.is_none(),
-        // Greater and less than: no volume is bound by a number; if one were, it would be there.
+        // `Gt` and `Lt` are not used for volumes in practice. Assume a match, which is the safe answer.
         _ => true,
     }
 }
 
-/// Whether a term names machines. Drivers have labels of their own for them, such as
-/// `topology.topolvm.io/node`; every other label (a zone, a rack) outlives its nodes.
+/// Whether `term` selects individual nodes. CSI drivers use their own labels for that, such as
+/// `topology.topolvm.io/node`. Other labels (zone, rack) outlive their nodes.
 fn is_bound_to_machines(term: &NodeSelectorTerm) -> bool {
     let names_one = |it: &NodeSelectorRequirement| {
         let label = it.key.rsplit('/').next().unwrap_or_default();

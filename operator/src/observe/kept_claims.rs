@@ -1,8 +1,7 @@
-//! Volume claims that an earlier cluster has left.
+//! Finds PVCs retained from a deleted EtcdCluster with the same name.
 //!
-//! Owns: telling them from claims that only have such a name.
-//! Always holds: a claim counts from the moment that it says where its data comes from. Tools that restore a namespace
-//! make claims with a snapshot as their source, and those get their volume only with their first pod.
+//! Invariants: a PVC counts as soon as it names a volume or a data source. Namespace restore tools create PVCs from
+//! snapshots, and those bind only when their first pod is scheduled.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -20,7 +19,8 @@ use crate::{
     },
 };
 
-/// Claims of any cluster that had this name, and what its volumes are called. Only what may be one is unpacked.
+/// Returns the PVCs of every cluster that had this name, each with its `data-UID` name prefix. Unpacks only PVCs whose
+/// name matches.
 pub(super) fn of_this_name<'a>(
     claims: &'a Store<Packed<PersistentVolumeClaim>>,
     identity: &'a Identity,
@@ -35,7 +35,8 @@ pub(super) fn of_this_name<'a>(
     })
 }
 
-/// What the volumes are called that belong to the cluster with this UID: not always after it, if it had taken them over.
+/// Returns the PVC name prefix of the cluster with this UID. The prefix contains another UID if that cluster adopted
+/// its volumes.
 pub(super) fn volumes_of(
     claims: &Store<Packed<PersistentVolumeClaim>>,
     identity: &Identity,
@@ -49,19 +50,19 @@ pub(super) fn volumes_of(
     found.find(|(_, claim)| is_theirs(claim)).map(|(volumes, _)| volumes)
 }
 
-/// Whether a claim says that it belongs to another cluster.
+/// Whether the PVC is labelled with another cluster's UID.
 pub(super) fn is_of_another(claim: &PersistentVolumeClaim, identity: &Identity) -> bool {
     claim.labels().get(CLUSTER_UID).is_some_and(|uid| *uid != identity.uid)
 }
 
-/// Since when a claim has belonged to its cluster.
+/// Returns when the PVC was adopted by its current cluster, or else when it was created.
 pub(super) fn since(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
     let taken = claim.annotations().get(TAKEN_OVER).and_then(|it| it.parse().ok());
     taken.or_else(|| claim.creation_timestamp().map(|created| created.0))
 }
 
-/// Whether it may have the data of an earlier cluster, and nobody is about to delete it. A backup that was on its way there
-/// has never been anybody's data.
+/// Whether the PVC may hold an earlier cluster's data and is not about to be deleted. The target of an unfinished
+/// restore does not count.
 pub(super) fn is_kept(claim: &PersistentVolumeClaim, identity: &Identity) -> bool {
     let noted = claim.annotations();
     let never_began = noted.contains_key(RESTORING) && !noted.contains_key(DATA_OF);

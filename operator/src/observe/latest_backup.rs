@@ -1,9 +1,7 @@
-//! The latest backup of each cluster, from EtcdBackups as they pass by.
+//! Tracks the latest backup of each cluster from EtcdBackup watch events.
 //!
-//! Owns: which of them counts, and whether a member is being read for one.
-//! Always holds: the order in which they are seen does not matter. One that is deleted as an object still is in its
-//! store, and goes on counting; one that was deleted before it was complete never will be.
-//! Deliberately does not know: how old a backup may be.
+//! Invariants: the order of events does not matter. A complete backup still counts after its EtcdBackup is deleted,
+//! because the data stays in the store. A backup that is deleted earlier never completes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,36 +22,36 @@ use crate::{
     resources::{agent_pod::cluster_of_backup, follow_pod::log_backup_prefix},
 };
 
-/// The annotation of a backup that is made before members go to another minor release of etcd.
+/// Annotation that marks the backup taken before a minor version change of etcd.
 pub const BEFORE_UPGRADE: &str = "etcd.etcd.io/before-upgrade";
 
 /// Namespace and name of a cluster.
 type Key = (String, String);
 
-/// What was seen of all clusters.
+/// Shared record of the latest backup of every cluster.
 #[derive(Clone, Default)]
 pub struct LatestBackups {
     known: Arc<Mutex<Known>>,
-    /// Pods that make backups.
+    /// Cache of the backup pods.
     pods: Arc<OnceLock<Store<Pod>>>,
 }
 
 #[derive(Default)]
 struct Known {
     clusters: BTreeMap<Key, Latest>,
-    /// Namespaces and names of all EtcdBackups, while they are being listed.
+    /// Namespaces and names of the EtcdBackups seen so far in the current relist.
     listed: BTreeSet<Key>,
-    /// Since when the continuous backup has not stored writes, with the UID of the cluster.
+    /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<Key, (String, Timestamp)>,
 }
 
 impl LatestBackups {
-    /// Takes notice of a backup.
+    /// Records the current state of an EtcdBackup.
     pub fn see(&self, backup: &EtcdBackup) {
         self.lock().latest(backup).see(backup);
     }
 
-    /// The same for all that a watch tells.
+    /// Applies an event from the EtcdBackup watch.
     pub fn hear(&self, event: &Event<EtcdBackup>) {
         let mut known = self.lock();
         match event {
@@ -74,13 +72,13 @@ impl LatestBackups {
         }
     }
 
-    /// Where the pods are that make backups.
+    /// Sets the cache of backup pods.
     pub(crate) fn look_at(&self, pods: Store<Pod>) {
-        // Nobody sets it twice.
+        // This is called only once.
         let _ = self.pods.set(pods);
     }
 
-    /// Whether a pod reads a snapshot of a cluster, or stores one.
+    /// Whether a backup pod is reading or uploading a snapshot of this cluster.
     pub(super) fn is_read(&self, identity: &Identity) -> bool {
         let pods = self.pods.get().map(Store::state).unwrap_or_default();
         pods.iter().any(|pod| {
@@ -90,7 +88,8 @@ impl LatestBackups {
         })
     }
 
-    /// Records the state of the continuous backup's pod, and returns since when neither it nor its predecessors have stored writes.
+    /// Records the state of the log archiver pod. Returns when writes stopped being stored, tracked across pod
+    /// replacements.
     pub(super) fn track_stall(
         &self,
         identity: &Identity,
@@ -112,7 +111,7 @@ impl LatestBackups {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The latest one of a cluster. That of an earlier cluster of its name is none of its own.
+    /// Returns the cluster's latest backup. Backups of an earlier cluster with the same name do not count.
     #[must_use]
     pub fn of(&self, identity: &Identity) -> Option<Latest> {
         let key = (identity.namespace.clone(), identity.name.clone());
@@ -138,47 +137,47 @@ impl Known {
     }
 }
 
-/// A backup that an upgrade waits for.
+/// The state of a pre-upgrade backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BeforeUpgrade {
-    /// When it was asked for.
+    /// Creation time of the EtcdBackup.
     pub created: Timestamp,
-    /// Whether it is there.
+    /// Whether the backup has completed.
     pub is_complete: bool,
 }
 
-/// The latest backup of a cluster, and what has gone wrong since.
+/// The latest complete backup of a cluster, and any failure since.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Latest {
-    /// The cluster, as NAMESPACE/NAME/UID.
+    /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
     pub cluster: Option<String>,
     /// Name of the latest complete backup.
     pub name: Option<String>,
-    /// Time as of which it has the data.
+    /// The backup contains all writes up to this time.
     pub time: Option<Timestamp>,
-    /// Up to which revision.
+    /// The etcd revision of the backup.
     pub revision: Option<i64>,
-    /// Whether it names a store of its own, which may not be the cluster's.
+    /// Whether the backup sets its own `spec.store`, which may differ from the cluster's store.
     pub has_own_store: bool,
-    /// When one was completed last.
+    /// Completion time of the most recently completed backup.
     pub completed: Option<Timestamp>,
-    /// The one that was begun last, if it has not ended, and how many attempts it has had.
+    /// Name and attempt count of the most recently started backup, while it is running.
     pub begun: Option<(String, u32)>,
-    /// Backups that upgrades have waited for, by name.
+    /// Pre-upgrade backups, by name.
     pub upgrades: BTreeMap<String, BeforeUpgrade>,
-    /// Names of those that were deleted before they were complete. The next one has another name: the store may have
-    /// something under this one.
+    /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
+    /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
-    /// Why a later one is not complete, and when it was asked for.
+    /// Creation time and message of a newer backup that has not completed.
     pub failing: Option<(Timestamp, String)>,
-    /// Creation times of the backups that the continuous backup has requested since `last_other`.
+    /// Creation times of the backups that the log archiver has requested since `last_other`.
     pub for_log: BTreeSet<Timestamp>,
-    /// Creation time of the latest complete backup that it has not requested.
+    /// Creation time of the latest complete backup that the log archiver did not request.
     pub last_other: Option<Timestamp>,
 }
 
 impl Latest {
-    /// Takes notice of a backup in whatever order they come.
+    /// Records the current state of an EtcdBackup. The order of calls does not matter.
     pub fn see(&mut self, backup: &EtcdBackup) {
         let (Some(status), Some(created)) =
             (&backup.status, backup.metadata.creation_timestamp.as_ref().map(|it| it.0))
@@ -202,7 +201,7 @@ impl Latest {
             let seen = BeforeUpgrade { created, is_complete };
             self.upgrades.insert(backup.name_any(), seen);
         }
-        // One that came back without its status may have been in the store for long.
+        // An EtcdBackup that was recreated without its status may have completed long before its creation time.
         let completed = status.completed.as_ref().map(|it| it.0);
         let as_of = completed.map_or(created, |it| it.min(created));
         // Backups are taken one at a time, but not in the order of their requests. The last to complete has the newest data.
@@ -225,7 +224,7 @@ impl Latest {
         self.failing.take_if(|(at, _)| time.is_some_and(|time| time >= *at));
     }
 
-    /// Takes notice of a backup that was deleted.
+    /// Records the deletion of an EtcdBackup.
     fn miss(&mut self, backup: &EtcdBackup) {
         let name = backup.name_any();
         self.begun.take_if(|(begun, _)| *begun == name);
@@ -240,13 +239,14 @@ impl Latest {
         let is_later = |than: Option<Timestamp>| than.is_none_or(|than| created >= than);
         if is_later(self.time) && is_later(self.failing.as_ref().map(|it| it.0)) {
             let why = format!(
-                "EtcdBackup {name} was deleted before it was complete, by whoever deletes what is not in git, maybe"
+                "EtcdBackup {name} was deleted before it was complete; check whether a GitOps \
+                 tool prunes it"
             );
             self.failing = Some((created, why));
         }
     }
 
-    /// An upgrade waits for no backup that nobody makes any more.
+    /// Drops incomplete pre-upgrade backups that no longer exist, so that the upgrade stops waiting for them.
     fn keep(&mut self, is_there: impl Fn(&str) -> bool) {
         let deleted = &mut self.deleted;
         self.upgrades.retain(|name, backup| {
@@ -322,8 +322,8 @@ mod tests {
         assert_eq!(upgrades(), ["done", "failed", "lost"]);
         known.hear(&Event::Delete(failed));
         known.hear(&Event::Delete(done));
-        assert_eq!(upgrades(), ["done", "lost"], "what is complete is in the store");
-        // Deleted while nobody watched.
+        assert_eq!(upgrades(), ["done", "lost"], "a complete backup stays in the store");
+        // Deleted while the watch was disconnected.
         known.hear(&Event::Init);
         known.hear(&Event::InitDone);
         assert_eq!(upgrades(), ["done"]);

@@ -1,11 +1,8 @@
-//! The members' pods as the API server has them now.
+//! Lists the member pods from the API server, bypassing the caches. Used only before the operator reports a worse
+//! status.
 //!
-//! Owns: the one list that goes round the caches.
-//! Always holds: it is asked for before a status gets worse, and not otherwise.
-//!
-//! After an outage of the API server watches come back one by one, up to 8 s later. A pod that was
-//! replaced meanwhile has another address, and whoever asks at the old one would call a healthy member
-//! dead.
+//! After an API server outage, watches reconnect up to 8 s later. A pod that was replaced meanwhile has a new IP
+//! address, and probing the cached address would report a healthy member as down.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +12,11 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 use super::{PodView, views};
 use crate::identity::Identity;
 
-/// The pods of the members, by ordinal.
+/// Lists the member pods from the API server, by ordinal.
 ///
 /// # Errors
-/// When the API server does not tell.
+///
+/// Fails if the list request fails.
 pub async fn live_pods(
     kube: &Client,
     identity: &Identity,

@@ -1,8 +1,6 @@
-//! Asking the members: one call to each, and one of them for the membership.
+//! Reads the status of every etcd member, and the member list from one of them.
 //!
-//! Owns: reading from etcd. Nothing here writes.
-//! Always holds: one slow or dead member costs its own deadline, not the sum of all: members are
-//! asked at the same time.
+//! Invariants: nothing here writes. Members are queried concurrently, so their timeouts do not add up.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,7 +29,7 @@ use crate::{
 pub(super) enum NoAnswer {
     #[error("{WANTS_LOGIN}")]
     LoginRequired,
-    #[error("no answer in time")]
+    #[error("request timed out")]
     Timeout,
     #[error("{0}")]
     Failed(String),
@@ -46,7 +44,7 @@ impl From<CallFailed> for NoAnswer {
     }
 }
 
-/// Asks every member of the picture for its own word, and one of them for the membership.
+/// Adds each member's status and the cluster's membership to `observed`.
 pub async fn observe(
     identity: &Identity,
     mut observed: Observed,
@@ -68,7 +66,7 @@ pub async fn observe(
     );
     let locked = record_reports(&mut observed, reports);
     let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
-    // A Service of theirs may lead here by now.
+    // By now, a Service of the external members may route to one of our pods.
     let ours: BTreeSet<u64> = observed.reports.values().flatten().map(|it| it.member_id).collect();
     let is_theirs = |answer: &Result<MemberReport, _>| {
         answer.as_ref().map_or(true, |it| !ours.contains(&it.member_id))
@@ -99,7 +97,7 @@ pub async fn observe(
             logged_revision(&observed, dial)
         );
         observed.logged_revision = logged.or(observed.status.logged_revision);
-        // How far a second cluster has got says nothing of this one.
+        // Ignore the metrics of a split-brain member: they describe a different cluster.
         let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
         let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
         for (ordinal, [applied, revision]) in metrics {
@@ -112,7 +110,7 @@ pub async fn observe(
     observed
 }
 
-/// Adds the members' answers. Returns the ordinals of those that require a login.
+/// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.
 fn record_reports(
     observed: &mut Observed,
     reports: BTreeMap<u32, Result<(MemberReport, Database), NoAnswer>>,
@@ -131,7 +129,7 @@ fn record_reports(
     locked
 }
 
-/// Asks the pod of the continuous backup for the last revision that it has stored.
+/// Queries the log archiver pod for the last revision that it has stored.
 async fn logged_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
     let log = &observed.backups.as_ref()?.log;
     // An outdated pod may still report the log from before a recovery.
@@ -141,14 +139,15 @@ async fn logged_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
     i64::try_from(revision).ok().filter(|it| *it > 0)
 }
 
-/// Which members are being sent the database. It matters only of a learner that is about to be given up.
+/// Returns the ordinals of the members that are receiving a Raft snapshot. Needed only before a late learner is
+/// removed.
 pub async fn receiving(observed: &Observed, dial: &dyn Dial) -> BTreeSet<u32> {
     let metrics = metrics(observed, dial, [RECEIVING]).await.into_iter();
     let receiving = metrics.filter(|(_, [inflight])| inflight.is_some_and(|it| it > 0));
     receiving.map(|(ordinal, _)| ordinal).collect()
 }
 
-/// Asks members that run for metrics of these names. They need no majority, nor a client's port.
+/// Scrapes the named metrics from all running members. Works without quorum and without the client port.
 async fn metrics<const N: usize>(
     observed: &Observed,
     dial: &dyn Dial,
@@ -164,20 +163,19 @@ async fn metrics<const N: usize>(
     asked.into_iter().flatten().collect()
 }
 
-/// Entries that a member has applied. After a restart these are all that it knows to be agreed on.
+/// Metric for the number of applied Raft entries. After a restart, these are all the entries that the member knows to
+/// be committed.
 const APPLIED: &str = "etcd_server_proposals_applied_total";
-/// The revision of its store.
+/// Metric for the member's current MVCC revision.
 const REVISION: &str = "etcd_debugging_mvcc_current_revision";
-/// Databases that are on their way to a member.
+/// Metric for the number of Raft snapshots that the member is receiving.
 const RECEIVING: &str = "etcd_network_snapshot_receive_inflights_total";
 
-/// Time for a member to answer, a connection made anew included: how long a look takes decides how
-/// soon an outage is known.
+/// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
 pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(2);
 
-/// A member that gave no healthy answer at the last look is waited for ten times as long as the
-/// slowest of those that did, and at least this long: else a learner whose port opens late would
-/// make every look, and so every step, as slow as its deadline.
+/// Minimum timeout for a member that was unhealthy in the last observation. Such a member gets ten times the latency of
+/// the slowest healthy one, so that a starting learner does not delay every reconcile by the full timeout.
 pub(super) const STRAGGLER_WITHIN: Duration = Duration::from_millis(250);
 
 async fn reports(
@@ -215,7 +213,7 @@ async fn reports(
     reports
 }
 
-/// Whether the member of a running pod was healthy when it was last looked at.
+/// Whether the pod is running and its member was healthy in the last observation.
 fn answered_before(identity: &Identity, observed: &Observed, ordinal: u32) -> bool {
     let Some(pod) = observed.pods.get(&ordinal) else {
         return false;
@@ -242,15 +240,16 @@ async fn report(
     answer
 }
 
-/// Asks voters that see a leader, the leader first, until one answers for a majority. With authentication on,
-/// etcd up to 3.5.27 and 3.6.8 tells the membership all the same; later releases do not even tell who leads.
+/// Reads the member list from voters that have a leader, the leader first, until a linearizable read succeeds. With
+/// authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list; later releases do not even report the
+/// leader.
 async fn membership(
     observed: &Observed,
     locked: &[u32],
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Membership {
-    let mut why = "no member answers that sees a leader".to_owned();
+    let mut why = "no reachable member has a leader".to_owned();
     let voters = observed.voters_to_ask().into_iter();
     for (door, report) in voters.filter(|(_, report)| report.leader.is_some()) {
         let answer = match connections.through(dial, door).await {

@@ -1,8 +1,7 @@
-//! Members that this operator does not run: of the cluster, and of one that it is to join.
+//! Observes external members (those that this operator does not run), in this cluster or in a cluster to be joined.
 //!
-//! Owns: asking them, at the addresses at which they tell clients that they serve.
-//! Always holds: who they are, only etcd tells. What could not be asked is unknown.
-//! Deliberately does not know: what follows from it; that is the planner's.
+//! Invariants: external members are queried at their advertised client URLs, and only etcd identifies them. A member
+//! that cannot be queried is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,57 +23,56 @@ use crate::{
     quorum::quorum,
 };
 
-/// Members that somebody else runs.
+/// The observed state of the members that this operator does not run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Others {
-    /// Where they serve clients.
+    /// Client URLs of the external members.
     pub urls: BTreeSet<String>,
-    /// What was said there, by URL.
+    /// Status report or error, by client URL.
     pub answers: BTreeMap<String, Result<MemberReport, String>>,
-    /// Those that are to leave, on the user's word.
+    /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
-    /// Learners, and external voters that do not answer, to which the leader has no connection.
+    /// Learners and unresponsive external voters to which the leader has no connection.
     pub unreached: BTreeSet<u64>,
-    /// Whether the leader could not be asked for that.
+    /// Whether the leader's peer connections could not be read, so that `unreached` is unknown.
     pub reach_is_unknown: bool,
-    /// The cluster to join, for as long as this one has not.
+    /// The cluster to join, until this cluster has joined it.
     pub host: Option<Host>,
 }
 
-/// A cluster that is to be joined.
+/// The existing etcd cluster that `spec.bootstrap.join` names.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Host {
-    /// Where its user says that it is.
+    /// Client URLs from `spec.bootstrap.join.endpoints`.
     pub endpoints: Vec<String>,
-    /// What was found there, or why nothing was.
+    /// The cluster found at the endpoints, or why none was found.
     pub found: Result<HostCluster, String>,
 }
 
-/// A cluster that runs.
+/// The observed state of a running etcd cluster that is to be joined.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HostCluster {
-    /// Its ID.
+    /// The etcd cluster ID.
     pub id: u64,
-    /// Its members.
     pub members: Vec<Member>,
-    /// What each of them says.
+    /// Status or error of each member, by member ID.
     pub says: BTreeMap<u64, Result<HostMember, String>>,
-    /// Whether etcd asks everybody who he is.
+    /// Whether etcd authentication is enabled.
     pub authenticates: bool,
 }
 
-/// What one of its members says.
+/// The observed state of one member of a cluster that is to be joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostMember {
-    /// Of itself.
+    /// The member's status report.
     pub report: MemberReport,
-    /// The largest database that it takes, in bytes. Not every release tells.
+    /// The member's backend quota in bytes. Some etcd releases do not report it.
     pub quota: Option<i64>,
     /// Whether the operator can read `/metrics` at its client URL.
     pub serves_metrics: bool,
 }
 
-/// The IDs in a user's word, if it is for this cluster.
+/// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.
 pub(crate) fn dismissed(cluster: &EtcdCluster) -> BTreeSet<u64> {
     let word = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
     let uid = cluster.uid().unwrap_or_default();
@@ -85,20 +83,21 @@ pub(crate) fn dismissed(cluster: &EtcdCluster) -> BTreeSet<u64> {
 }
 
 impl Others {
-    /// Where they are, as far as is known before anybody was asked. Once all of ours have left, nobody is.
+    /// Collects the known client URLs of external members, without querying them. Empty once all of this operator's
+    /// members have left.
     pub(crate) fn of(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| Host {
             endpoints: join.endpoints.clone(),
-            found: Err("it was not asked yet".to_owned()),
+            found: Err("it has not been queried yet".to_owned()),
         });
         let members = observed.status.members.iter();
         let has_left = cluster.spec.size == 0
             && members.clone().all(|it| !it.endpoints.is_empty())
             && observed.pods.is_empty()
             && observed.claims.is_empty();
-        // They may have other addresses by now, and tell them where the user has found them. Once they have left, whoever
-        // is there is somebody else.
+        // External members may have changed address, so also try the join endpoints. After they have left, those
+        // endpoints belong to an unrelated cluster.
         let may_be_there = host.is_none() && observed.status.guest;
         let found = join.into_iter().flat_map(|it| &it.endpoints).filter(|_| may_be_there);
         let urls = members.flat_map(|it| &it.endpoints).chain(found).filter(|_| !has_left);
@@ -110,7 +109,7 @@ impl Others {
         }
     }
 
-    /// What they say of themselves.
+    /// Returns the status reports of the external members that responded.
     pub fn reports(&self) -> impl Iterator<Item = &MemberReport> {
         self.answers.values().flatten()
     }
@@ -129,8 +128,8 @@ pub(super) fn is_guest_pruned(identity: &Identity, observed: &Observed) -> bool 
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
 }
 
-/// Asks at each of these addresses. Once so many members have answered as there are, the rest is not waited for long: some
-/// have several.
+/// Fetches the status at each URL. A member may have several URLs, so the timeout is shortened once `members` distinct
+/// members have responded.
 pub(super) async fn ask(
     urls: &BTreeSet<String>,
     members: usize,
@@ -168,10 +167,11 @@ async fn report(
     answer
 }
 
-/// Looks at a cluster that is to be joined, at all of its members.
+/// Queries all members of a cluster that is to be joined.
 ///
 /// # Errors
-/// When none of its addresses leads to a member that answers for a majority, in words for people.
+///
+/// Returns a message for the user if the endpoints belong to different clusters, or none reaches a member with quorum.
 pub(super) async fn look_at(
     endpoints: &[String],
     dial: &dyn Dial,
@@ -184,7 +184,7 @@ pub(super) async fn look_at(
         let ids: Vec<String> = clusters.iter().map(|id| format!("{id:x}")).collect();
         return Err(format!("its endpoints lead to different clusters: {}", ids.join(", ")));
     }
-    let mut why = "no endpoint is named".to_owned();
+    let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
     for (url, answer) in &answers {
         if *answer == Err(NoAnswer::LoginRequired) {
             return Ok(HostCluster { authenticates: true, ..HostCluster::default() });
@@ -213,14 +213,14 @@ async fn found_at(
     Ok(HostCluster { id: report.cluster_id, members, says, authenticates })
 }
 
-/// What a member says where it tells clients to come, or where the user does.
+/// Fetches a member's status and quota, trying its advertised client URLs and then the join endpoints.
 async fn says(
     member: &Member,
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
     connections: &Connections,
 ) -> Result<HostMember, String> {
-    let mut why = "it tells clients no address".to_owned();
+    let mut why = "it advertises no client URL".to_owned();
     for url in member.client_urls.iter().chain(endpoints) {
         let asked = async {
             let client = connections.at(dial, url).await?;
@@ -233,7 +233,7 @@ async fn says(
         match answer {
             Ok(Ok((report, _))) if report.member_id != member.id => {
                 if member.client_urls.contains(url) {
-                    why = format!("{url} leads to another member");
+                    why = format!("a different member answers at {url}");
                 }
             }
             Ok(Ok((report, database))) => {
@@ -245,18 +245,18 @@ async fn says(
                 return Ok(HostMember { report, quota: told.or(counted), serves_metrics });
             }
             Ok(Err(error)) => why = format!("{url}: {error}"),
-            Err(_) => why = format!("{url}: no answer in time"),
+            Err(_) => why = format!("{url}: request timed out"),
         }
     }
     Err(why)
 }
 
-/// The largest database that a member takes.
+/// Metric for a member's backend quota in bytes.
 const QUOTA: &str = "etcd_server_quota_backend_bytes";
-/// By member, whether there is a connection to it.
+/// Metric that shows, per peer, whether the member is connected to it.
 const CONNECTED: &str = "etcd_network_active_peers";
 
-/// What a member tells of itself at the port for clients.
+/// Fetches `/metrics` from a member's client URL.
 async fn page_at(url: &str, dial: &dyn Dial, connections: &Connections) -> Option<String> {
     let (_, host, port) = address(url).ok()?;
     for host in connections.full_names(&host) {
@@ -270,10 +270,11 @@ async fn page_at(url: &str, dial: &dyn Dial, connections: &Connections) -> Optio
     None
 }
 
-/// Learners of ours that the leader does not reach. etcd promotes them all the same, and then counts on them. None where the
-/// leader does not tell.
+/// Returns the learners and unresponsive external voters that the leader is not connected to, or `None` if the leader's
+/// metrics cannot be read.
 ///
-/// External voters that do not answer are included, since etcd adds no member while it does not reach one of them.
+/// etcd promotes such a learner anyway and then counts it towards quorum. It rejects new members while such a voter
+/// exists.
 pub(super) async fn unreached(
     identity: &Identity,
     observed: &Observed,
@@ -318,10 +319,10 @@ async fn page_of_leader(
     dial.page(ip, METRICS_PORT, "/metrics").await.ok()
 }
 
-/// Whether a URL is one over TLS, its host and its port.
+/// Parses a client URL into whether it uses TLS, its host and its port.
 pub(super) fn address(url: &str) -> Result<(bool, String, u16), String> {
     let wrong =
-        || format!("{url:?} is no address of etcd: write it like http://etcd.shop.svc:2379");
+        || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");
     let parsed: http::Uri = url.trim().parse().map_err(|_| wrong())?;
     let is_secure = match parsed.scheme_str() {
         Some("http") => false,

@@ -1,13 +1,8 @@
-//! Objects as the caches keep them: as compressed text.
+//! Stores cached Kubernetes objects as compressed JSON to save memory.
 //!
-//! Owns: the form in which an object waits until somebody looks at it.
-//! Always holds: what is unpacked is what was packed.
-//! Deliberately does not know: which kinds there are, and what is read of them.
-//!
-//! A StatefulSet in fields takes four times as much memory as its text, since most of its fields are
-//! not set, and nearly all of the text is said in every other StatefulSet. An operator that looks after a
-//! thousand clusters has ten thousand such objects, and reads each once in eight seconds. Those of a
-//! cluster that is changing it reads ten times a second, so the few that were read last stay unpacked.
+//! A deserialized StatefulSet takes four times as much memory as its JSON, and most of that JSON repeats in every other
+//! StatefulSet. With a thousand clusters the operator holds ten thousand such objects and reads each once every eight
+//! seconds. Objects of a changing cluster are read ten times a second, so the most recently read ones stay unpacked.
 
 use std::{
     any::Any,
@@ -23,31 +18,31 @@ use std::{
 use kube::{Resource, ResourceExt, runtime::reflector::Lookup};
 use serde::{Serialize, de::DeserializeOwned};
 
-/// Objects of a kind that stay unpacked: the pods of the largest cluster, and a few more.
+/// Number of objects per kind that stay unpacked: the pods of the largest cluster, plus a few.
 const UNPACKED: usize = 16;
 
-/// An object of kind `K`, as compressed text.
+/// A Kubernetes object of kind `K`, stored as compressed JSON.
 #[derive(Clone, Debug)]
 pub struct Packed<K> {
     name: Box<str>,
     namespace: Option<Box<str>>,
     packed: Box<[u8]>,
-    /// Tells it from all others of its packer.
+    /// Sequence number, unique within the object's `Packer`.
     number: u64,
     common: Arc<Common>,
     kind: PhantomData<fn() -> K>,
 }
 
-/// What the objects of a packer share.
+/// State shared by all objects of one `Packer`.
 #[derive(Debug)]
 struct Common {
-    /// What of their text need not be said again.
+    /// The compression dictionary: the JSON of the first object packed.
     example: Box<[u8]>,
-    /// Those that were read last, by number; the latest first.
+    /// Recently read objects with their sequence numbers, most recent first.
     unpacked: Mutex<VecDeque<(u64, Arc<dyn Any + Send + Sync>)>>,
 }
 
-/// Packs objects of one kind. The first one is the example for those that follow.
+/// Compresses objects of one kind, using the first object as the dictionary.
 #[derive(Debug, Default)]
 pub struct Packer {
     common: OnceLock<Arc<Common>>,
@@ -55,12 +50,13 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// Packs an object.
+    /// Serializes and compresses an object.
     ///
     /// # Panics
-    /// Never: Kubernetes' types have no map whose keys are not text, all that JSON cannot say.
+    ///
+    /// Never: serialization fails only for maps with non-string keys, which Kubernetes types do not have.
     pub fn pack<K: Resource<DynamicType = ()> + Serialize>(&self, object: &K) -> Packed<K> {
-        let text = serde_json::to_vec(object).expect("an object of Kubernetes has a text");
+        let text = serde_json::to_vec(object).expect("Kubernetes objects serialize to JSON");
         let common = self.common.get_or_init(|| {
             Arc::new(Common { example: text.as_slice().into(), unpacked: Mutex::default() })
         });
@@ -76,16 +72,17 @@ impl Packer {
 }
 
 impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
-    /// Packs an object that is like no other.
+    /// Packs a single object with its own dictionary.
     #[must_use]
     pub fn new(object: &K) -> Self {
         Packer::default().pack(object)
     }
 
-    /// The object.
+    /// Decompresses and deserializes the object.
     ///
     /// # Panics
-    /// Never: the text was written from the same type.
+    ///
+    /// Never: the JSON was serialized from the same type.
     #[must_use]
     pub fn unpack(&self) -> K {
         let text = lz4_flex::block::decompress_size_prepended_with_dict(
@@ -93,11 +90,11 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
             &self.common.example,
         );
         let object = text.map(|text| serde_json::from_slice(&text));
-        let object = object.expect("what was packed can be unpacked");
-        object.expect("the text of an object can be read")
+        let object = object.expect("packed data decompresses");
+        object.expect("packed JSON deserializes")
     }
 
-    /// The same, unpacked only if it was not read lately.
+    /// Returns the object, unpacking it only if it was not read recently.
     pub(crate) fn read(&self) -> Arc<K>
     where
         K: Send + Sync + 'static,
@@ -143,12 +140,12 @@ impl<K: Resource<DynamicType = ()>> Lookup for Packed<K> {
         self.namespace.as_deref().map(Cow::Borrowed)
     }
 
-    /// Not kept twice: it is in the text.
+    /// Always `None`: the resource version is stored only in the compressed JSON.
     fn resource_version(&self) -> Option<Cow<'_, str>> {
         None
     }
 
-    /// Not kept twice: it is in the text.
+    /// Always `None`: the UID is stored only in the compressed JSON.
     fn uid(&self) -> Option<Cow<'_, str>> {
         None
     }
@@ -188,7 +185,7 @@ mod tests {
         for later in (1..=UNPACKED).map(version) {
             assert_eq!(*later.read(), later.unpack());
         }
-        assert_eq!(Arc::strong_count(&read), 1, "it has made room");
+        assert_eq!(Arc::strong_count(&read), 1, "evicted from the cache");
         assert_eq!(first.read(), read);
     }
 

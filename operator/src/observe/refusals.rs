@@ -1,9 +1,8 @@
-//! Why Kubernetes makes no pod for a member.
+//! Finds out why admission rejects a member's pod or PVC, by creating it as a dry run.
 //!
-//! Owns: asking for it. Quotas, limits, priority classes, Pod Security and webhooks judge the pod and its
-//! volume claim, which the StatefulSet controller creates; it tells their words in an event and nowhere else.
-//! Always holds: nothing is made: the API server runs all its checks on a create that is a dry run. The pod has the owner
-//! that the controller gives it: there are rules against pods that have none.
+//! Quotas, limit ranges, priority classes, Pod Security and webhooks can reject these objects, and the StatefulSet
+//! controller reports that only in an event. The dry-run pod is owned by the StatefulSet, because some policies reject
+//! pods without an owner.
 
 use k8s_openapi::{
     api::{
@@ -20,8 +19,8 @@ use kube::{
 
 use crate::{causes::refusal_of, identity::Identity, object::Namespaced};
 
-/// What the API server says to the pod that this StatefulSet makes for an ordinal, or to its claim. None when
-/// it would take them, or does not let the operator ask.
+/// Returns the API server's rejection of the pod or PVC that the StatefulSet would create for `ordinal`. `None` if both
+/// are admitted, or if the dry run is not allowed.
 pub async fn refusal(
     kube: &Client,
     identity: &Identity,
@@ -38,7 +37,7 @@ pub async fn refusal(
     dry_run(kube, identity, &pod(identity, set, ordinal)?).await
 }
 
-/// As the StatefulSet controller makes it (`getPersistentVolumeClaims` in its `stateful_set_utils.go`).
+/// Builds the PVC as the StatefulSet controller does (`getPersistentVolumeClaims` in its `stateful_set_utils.go`).
 fn claim(identity: &Identity, set: &StatefulSet, ordinal: u32) -> Option<PersistentVolumeClaim> {
     let templates = set.spec.as_ref()?.volume_claim_templates.as_ref()?;
     let mut claim = templates.first()?.clone();
@@ -46,7 +45,8 @@ fn claim(identity: &Identity, set: &StatefulSet, ordinal: u32) -> Option<Persist
     Some(claim)
 }
 
-/// The same for the pod. Where there is one of this name, it is only refused for that, after all checks.
+/// Builds the pod as the StatefulSet controller does. A name conflict with an existing pod is reported only after all
+/// admission checks.
 fn pod(identity: &Identity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
     let template = set.spec.as_ref()?.template.clone();
     let mut spec = template.spec?;
@@ -65,15 +65,15 @@ fn pod(identity: &Identity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
     Some(Pod { metadata, spec: Some(spec), status: None })
 }
 
-/// Without `blockOwnerDeletion`, for which one needs a right to the finalizers of the StatefulSet (Kubernetes
-/// documentation, "Admission Control", `OwnerReferencesPermissionEnforcement`).
+/// Returns the owner reference without `blockOwnerDeletion`, which requires permission on the StatefulSet's finalizers
+/// (Kubernetes documentation, "Admission Control", `OwnerReferencesPermissionEnforcement`).
 fn owner(set: &StatefulSet) -> Option<OwnerReference> {
     let mut owner = set.controller_owner_ref(&())?;
     owner.block_owner_deletion = None;
     Some(owner)
 }
 
-/// Answers to the question, and not to the object.
+/// Fragments of errors that reject the dry run itself, and so say nothing about the object.
 const NO_ANSWERS: [&str; 2] = ["cannot create resource", "does not support dry run"];
 
 async fn dry_run<K>(kube: &Client, identity: &Identity, object: &K) -> Option<Box<Status>>
@@ -100,7 +100,7 @@ mod tests {
 
     use super::*;
 
-    /// What the API server is taken to say to the next pod, where a rule judges it like this.
+    /// Returns the rejection message for the next pod, from a mock API server that applies `rule`.
     async fn said(rule: fn(&Value) -> Option<(u16, &'static str)>) -> Option<String> {
         let server = tower::service_fn(move |request: Request<Body>| async move {
             let pod = request.into_body().collect().await.expect("a pod").to_bytes();

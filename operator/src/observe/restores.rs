@@ -1,9 +1,8 @@
-//! The backup that a cluster is to have: before it has begun, or in place of what it has.
+//! Resolves the source of a restore, for a new cluster (`spec.bootstrap.restore`) or in place (the `restore`
+//! annotation).
 //!
-//! Owns: reading the user's wish, and finding out whether it can be met.
-//! Always holds: a wish for a cluster that is there names that cluster by its ID, so it counts once and nowhere
-//! else. Nothing is written.
-//! Deliberately does not know: what follows from it; that is the planner's.
+//! Invariants: an in-place request names the etcd cluster ID, so it applies once and to no other cluster. Nothing here
+//! writes.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::{Api, Client, ResourceExt, api::ListParams};
@@ -28,32 +27,33 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// The annotation of a backup that is made before a cluster makes room for another one, with that one's name.
+/// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
 pub const BEFORE_RESTORE: &str = "etcd.etcd.io/before-restore";
 
-/// `etcdutl` can raise revisions since this release. Without that, watchers would see them go back.
+/// The first release whose `etcdutl` can bump the revision on restore. Without that, watchers would see revisions
+/// decrease.
 const RESTORES_SINCE: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 10 };
 
-/// One that was given up is followed by another after this long.
+/// A failed pre-restore backup is retried this long after its creation.
 const AGAIN: SignedDuration = SignedDuration::from_hours(2);
 
-/// A backup that is this much older than the request was made for an earlier request with the same target.
+/// A backup created more than this long before the request belongs to an earlier request with the same target.
 const EARLIER_REQUEST: SignedDuration = SignedDuration::from_mins(1);
 
-/// At the end of the user's word: without a backup of what is there.
+/// Suffix of the `restore` annotation that skips the backup of the current data.
 const ANYWAY: &str = "anyway";
 
-/// Precedes the time in the last part of a request that counts for one outage only.
+/// Prefix of the timestamp that limits a restore request to one outage.
 pub(crate) const OUTAGE: &str = "outage-";
 
-/// What a backup of what is there is for: another backup in place of this cluster. The one that comes after it is another
-/// cluster, and has other data.
+/// Returns the `before-restore` annotation value for this restore. It includes the replaced cluster's ID, because the
+/// restored cluster has different data and needs its own backup.
 pub(crate) fn before_restore(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
 }
 
-/// Whether the first member was told to start with the data of a backup, in place of the cluster that the status names.
+/// Whether an in-place restore has already configured member 0 to start from the restored data.
 pub(crate) fn has_begun(identity: &Identity, observed: &Observed) -> bool {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let (Some(replaces), Some(backup)) =
@@ -67,7 +67,7 @@ pub(crate) fn has_begun(identity: &Identity, observed: &Observed) -> bool {
         && files.any(|file| member_config::member_id(file) == Some(member))
 }
 
-/// The folder that has the data of the first member, as the status knows it.
+/// Returns the data directory of member 0 relative to its volume, based on the member ID in the status.
 pub(crate) fn first_data(identity: &Identity, observed: &Observed) -> Option<String> {
     let (name, mut members) = (identity.member(0), observed.status.members.iter());
     let id = &members.find(|it| it.name == name)?.id;
@@ -75,8 +75,8 @@ pub(crate) fn first_data(identity: &Identity, observed: &Observed) -> Option<Str
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
-/// The folder with what an earlier cluster had that made room for this one. Before that had come about, it would be the
-/// data of the cluster that is there.
+/// Returns the data directory left on member 0's volume by the cluster that an earlier in-place restore replaced.
+/// `None` if that restore did not finish, because the directory then holds the current data.
 fn outlived(identity: &Identity, observed: &Observed) -> Option<String> {
     let claim = observed.claims.get(&0)?;
     let (cluster, member) =
@@ -87,14 +87,14 @@ fn outlived(identity: &Identity, observed: &Observed) -> Option<String> {
     folder.filter(|folder| !in_use.contains(folder))
 }
 
-/// A backup that a cluster is to begin with.
+/// The observed state of a requested restore.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreView {
-    /// Where it is, or why it cannot be.
+    /// The backup to restore, or why it cannot be used.
     pub source: Result<RestoreSource, String>,
-    /// The pod that puts it onto the volume of the first member.
+    /// The pod that writes the backup to the volume of member 0.
     pub pod: Option<AgentPod>,
-    /// What is to be backed up before.
+    /// The state of the backup of the current data, which precedes an in-place restore.
     pub first: First,
 }
 
@@ -103,7 +103,7 @@ pub struct RestoreView {
 pub struct RestoreRequest {
     /// The annotation's value.
     pub value: String,
-    /// When the outage began that the request is limited to, if it is.
+    /// Start of the outage that the request is limited to, if any.
     pub outage: Option<Timestamp>,
     /// Whether the source is an error only because the API server did not answer.
     pub is_source_unknown: bool,
@@ -112,7 +112,7 @@ pub struct RestoreRequest {
 }
 
 impl Observed {
-    /// Whether the source of the restore is unknown only for the moment.
+    /// Whether the restore source is unknown only because of a transient API error.
     pub(crate) fn is_restore_source_unknown(&self) -> bool {
         let error = self.restore.as_ref().and_then(|it| it.source.as_ref().err());
         match &self.restore_request {
@@ -122,12 +122,12 @@ impl Observed {
     }
 }
 
-/// Why a restore has no source.
+/// Why the source of a restore could not be resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SourceError {
     /// The API server did not answer, and the next reconcile asks again.
     Transient(String),
-    /// The user has to change something.
+    /// The user has to fix the request or the spec.
     Permanent(String),
 }
 
@@ -148,26 +148,26 @@ impl From<String> for SourceError {
     }
 }
 
-/// A backup of what is there, before it makes room.
+/// The state of the backup of the current data that precedes an in-place restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum First {
-    /// There is nothing to back up, or it is done, or the user goes without.
+    /// The backup is complete, not needed, or skipped at the user's request.
     #[default]
     Done,
-    /// One of this name is to be made.
+    /// An EtcdBackup with this name has to be created.
     Make(String),
-    /// It is on its way, or has failed.
+    /// The backup is in progress or has failed.
     Awaited {
-        /// Its name.
+        /// Name of the EtcdBackup.
         name: String,
-        /// What it says itself.
+        /// The EtcdBackup's `status.message`.
         message: Option<String>,
-        /// Whether it was given up.
+        /// Whether the backup has failed permanently.
         failed: bool,
     },
 }
 
-/// What the user's word asks for.
+/// A parsed value of the `restore` annotation.
 #[derive(Debug, PartialEq, Eq)]
 struct Wish<'a> {
     backup: &'a str,
@@ -176,8 +176,8 @@ struct Wish<'a> {
     outage: Option<Timestamp>,
 }
 
-/// What a word means for the cluster of this ID. None: it is one for another cluster, or was one for this
-/// before.
+/// Parses the `restore` annotation for the etcd cluster with this ID. Returns `None` if it names another ID, as it does
+/// once the restore is done.
 fn read<'a>(word: &'a str, cluster: &str) -> Option<Result<Wish<'a>, String>> {
     let parts: Vec<&str> = word.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && u64::from_str_radix(text, 16).is_ok();
@@ -196,14 +196,15 @@ fn read<'a>(word: &'a str, cluster: &str) -> Option<Result<Wish<'a>, String>> {
             Some(Ok(Wish { backup, anyway: true, outage: time(outage) }))
         }
         _ => Some(Err(format!(
-            "the annotation {RESTORE_ANNOTATION} has {word:?}: to restore an EtcdBackup in place of this \
-             cluster, write {cluster}/NAME; for point-in-time recovery, write {cluster}/@812344, \
-             {cluster}/@2026-12-20T10:03:00Z or {cluster}/@latest"
+            "the annotation {RESTORE_ANNOTATION} has the invalid value {word:?}: to restore an \
+             EtcdBackup in place, write {cluster}/NAME; for point-in-time recovery, write \
+             {cluster}/@812344, {cluster}/@2026-12-20T10:03:00Z or {cluster}/@latest"
         ))),
     }
 }
 
-/// The backup with the Secret that is named at a place of the spec. Whether a moment needs one, only the store can tell.
+/// Adds the decryption key Secret to `source`. Fails if a named backup is encrypted and the spec path `place` sets no
+/// Secret. For point-in-time recovery, only the store shows whether a key is needed.
 fn with_keys(
     source: RestoreSource,
     keys: Option<SecretReference>,
@@ -237,27 +238,25 @@ fn last_before<'a>(
     before.max_by_key(completed).or_else(|| own.min_by_key(completed))
 }
 
-/// Looks for what a cluster is to begin with.
+/// Resolves the restore that is requested for a cluster.
 pub struct Restores<'a> {
-    /// The API server.
     pub kube: &'a Client,
-    /// The caches.
+    /// The reflector caches.
     pub stores: &'a Stores,
-    /// The cluster.
     pub cluster: &'a EtcdCluster,
-    /// What is wanted of it.
     pub desired: &'a Desired,
-    /// Whether the operator knows in which image pods run.
+    /// Whether the agent image, which the restore pod runs, is known.
     pub has_image: bool,
 }
 
 impl Restores<'_> {
-    /// The backup that is to be restored, if one is.
+    /// Returns the requested restore, if any.
     pub async fn look(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
         self.look_with_request(observed, now).await.0
     }
 
-    /// The same, and the annotation that requests it. A rejected request has no view, and costs no API call.
+    /// Returns the requested restore and the annotation that requests it. A rejected request has no view and causes no
+    /// API call.
     pub(crate) async fn look_with_request(
         &self,
         observed: &Observed,
@@ -295,9 +294,9 @@ impl Restores<'_> {
     fn view(&self, source: Result<RestoreSource, SourceError>, first: First) -> RestoreView {
         let source = match source {
             _ if !self.has_image => Err(NO_IMAGE.to_owned()),
-            // Nobody watches a cluster that is made for a drill.
+            // A drill cluster has no watchers, so it needs no revision bump.
             _ if self.desired.version < RESTORES_SINCE && !self.is_drill() => Err(format!(
-                "etcd restores for a cluster with clients since {RESTORES_SINCE}: set spec.version to that or later"
+                "restoring requires etcd {RESTORES_SINCE} or later: set spec.version accordingly"
             )),
             source => source.map_err(SourceError::into_message),
         };
@@ -348,7 +347,8 @@ impl Restores<'_> {
         self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
     }
 
-    /// The source of an in-place restore, and the state of the backup that comes first. `since` is the time of the request.
+    /// Resolves the source of an in-place restore and the state of the pre-restore backup. `since` is the time of the
+    /// request.
     async fn in_place(
         &self,
         id: &str,
@@ -366,7 +366,7 @@ impl Restores<'_> {
             }
         };
         if has_begun(&self.desired.identity, observed) {
-            // Whoever answers from now on has the data of the backup.
+            // The old data is no longer served, so it cannot be backed up.
             return Ok((source, First::Done, None));
         }
         let source = with_keys(source, self.keys(), "spec.backup")?;
@@ -379,14 +379,14 @@ impl Restores<'_> {
         Ok((source, first?.0, reason))
     }
 
-    /// A revision or time of this cluster, or its latest state, from the store that has all of its writes.
+    /// Resolves a point-in-time target (a revision, a time or `latest`) against this cluster's backup store.
     async fn of_moment(&self, moment: &str, word: &str) -> Result<RestoreSource, SourceError> {
         let (to, name) = match moment.trim().eq_ignore_ascii_case(LATEST) {
             true => (None, LATEST_TARGET),
             false => (Some(moment.parse().map_err(|why: NoMoment| why.to_string())?), word),
         };
         let Some(options) = &self.cluster.spec.backup else {
-            return Err("spec.backup.store does not say where earlier moments are"
+            return Err("point-in-time recovery needs a backup store: set spec.backup.store"
                 .to_owned()
                 .into());
         };
@@ -406,14 +406,14 @@ impl Restores<'_> {
         })
     }
 
-    /// The EtcdBackups that were made for clusters of this name, and not by hand.
+    /// Lists the EtcdBackups that the operator created for clusters with this name.
     async fn own_backups(&self) -> Result<Vec<EtcdBackup>, SourceError> {
         let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
         let known = self.backups().list(&ListParams::default().labels(&label)).await;
         Ok(known.map_err(|error| SourceError::api("list EtcdBackups", &error))?.items)
     }
 
-    /// The backup of what is there.
+    /// Returns the state of the backup of the current data that precedes the restore.
     async fn first(
         &self,
         source: &RestoreSource,
@@ -440,7 +440,7 @@ impl Restores<'_> {
             BackupPhase::Completed if has_all(&made, observed, now) => (First::Done, None),
             BackupPhase::Completed => (missing, None),
             BackupPhase::Failed if is_of_earlier_request => (missing, None),
-            // Given up an hour after it was asked for.
+            // A backup fails permanently one hour after its creation.
             BackupPhase::Failed if created.is_none_or(|it| now.duration_since(it) > AGAIN) => {
                 (missing, None)
             }
@@ -453,7 +453,7 @@ impl Restores<'_> {
         })
     }
 
-    /// Where an EtcdBackup has its data.
+    /// Resolves the named EtcdBackup to its location in the store.
     async fn of_backup(&self, name: &str) -> Result<RestoreSource, SourceError> {
         let namespace = &self.desired.identity.namespace;
         let found = self.backups().get_opt(name).await;
@@ -475,12 +475,12 @@ impl Restores<'_> {
         match (status.phase, status.store, status.cluster) {
             (BackupPhase::Completed, Some(store), Some(cluster)) => {
                 let today = self.options().await?;
-                // About every other drill proves the log too; which one, the hash decides. Under steady writes, revisions
-                // may all be odd.
+                // About every second drill also tests the continuous backup's log. The hash decides, because under
+                // steady writes all revisions may be odd.
                 let through_log = self.is_drill()
                     && today.as_ref().is_some_and(|it| it.continuous.is_some())
                     && status.hash.is_some_and(|it| it % 2 == 0);
-                // Keys that were good on that day may be gone.
+                // Prefer the current store settings: the credentials used for the backup may be gone.
                 let today = today.map(|it| it.store).filter(|it| it.is_same_place(&store));
                 Ok(RestoreSource {
                     store: today.unwrap_or(store),
@@ -495,12 +495,18 @@ impl Restores<'_> {
                 })
             }
             (phase, _, _) => {
-                Err(format!("EtcdBackup {name} is not complete: it is {phase:?}").into())
+                let phase = match phase {
+                    BackupPhase::Pending => "Pending",
+                    BackupPhase::Running => "Running",
+                    BackupPhase::Completed => "missing status.store or status.cluster",
+                    BackupPhase::Failed => "Failed",
+                };
+                Err(format!("EtcdBackup {name} is not complete: it is {phase}").into())
             }
         }
     }
 
-    /// How backups are made today. A cluster that is made for a drill has none, and proves those of another one.
+    /// Returns the current `spec.backup`. A drill cluster has none, and uses that of its owner.
     async fn options(&self) -> Result<Option<BackupOptions>, SourceError> {
         if !self.is_drill() {
             return Ok(self.cluster.spec.backup.clone());
@@ -515,8 +521,8 @@ impl Restores<'_> {
         Ok(found.and_then(|it| it.spec.backup))
     }
 
-    /// Tools that copy a namespace leave out what an EtcdBackup has found out. Where nobody can have tried to make it,
-    /// since its cluster is not there, the store knows it by its name.
+    /// Resolves an EtcdBackup whose status was dropped by a tool that copies namespaces. If its cluster is not running,
+    /// it cannot be a pending backup, so it is looked up in the store by name.
     async fn without_status(
         &self,
         name: &str,
@@ -535,7 +541,8 @@ impl Restores<'_> {
         let of_cluster = self.cluster.spec.backup.as_ref().map(|it| it.store.clone());
         let store = spec.store.or(of_cluster).ok_or_else(|| {
             format!(
-                "EtcdBackup {name} does not say where its data is: set spec.backup.store to the store that has it"
+                "EtcdBackup {name} has no store in its spec or status: set spec.backup.store to \
+                 the store that has it"
             )
         })?;
         Ok(Some(RestoreSource {
@@ -547,8 +554,8 @@ impl Restores<'_> {
         }))
     }
 
-    /// etcd does not go back behind a minor release, and asks users who they are. Found out before anybody is stopped for
-    /// it.
+    /// Checks, before any member is stopped, that the backup is not from a later minor release of etcd, and that the
+    /// cluster uses client certificates if the backup has authentication enabled.
     fn can_be_read(&self, name: &str, status: &EtcdBackupStatus) -> Result<(), String> {
         let made = status.etcd_version.as_deref().unwrap_or_default();
         if let Err(why) = self.desired.version.reads_backup_of(made) {

@@ -1,8 +1,7 @@
-//! Whether a backup has all that a cluster has.
+//! Decides whether a backup is recent enough to stop the members for an in-place restore.
 //!
-//! Owns: how old one may be when members stop for another backup.
-//! Always holds: a backup has what was written before it was asked for, whatever its upload took. While nobody takes
-//! writes, none gets older.
+//! Invariants: a backup contains the writes from before its creation, however long the upload takes. It does not go
+//! stale while the cluster accepts no writes.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -10,16 +9,16 @@ use kube::ResourceExt;
 use super::Observed;
 use crate::{api::EtcdBackup, quorum::quorum};
 
-/// What is written within this time before members stop may be in no backup.
+/// The maximum age of the backup when members stop. Writes within this period may be lost.
 const FRESH: SignedDuration = SignedDuration::from_mins(1);
 
-/// Members that are told to stop do so within this time.
+/// The expected maximum time for members to stop.
 const STOPS_WITHIN: SignedDuration = SignedDuration::from_mins(2);
 
-/// No pod is waited for longer than this before another backup is asked for.
+/// How long to wait for pods to terminate before a new backup is required.
 const GONE_WITHIN: SignedDuration = SignedDuration::from_hours(2);
 
-/// When a complete backup was made.
+/// Creation and completion times of a complete backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Made {
     asked: Timestamp,
@@ -34,19 +33,19 @@ impl Made {
     }
 }
 
-/// Whether the last of these backups, in the order in which they were asked for, has what a cluster has, up to
-/// moments.
+/// Whether the last backup in `made` (sorted by creation time) has all of the cluster's writes, except possibly the
+/// last minute's.
 pub(super) fn has_all(made: &[Made], observed: &Observed, now: Timestamp) -> bool {
     let Some(last) = made.last() else {
         return false;
     };
     let since = |time: Timestamp| now.duration_since(time);
-    // Nobody has written since.
+    // There have been no writes since quorum was lost.
     let silent = silent_since(observed);
     let was_last = |silent: Timestamp| silent.duration_since(last.ended) < STOPS_WITHIN;
     if observed.stateful_set.as_ref().is_some_and(|it| it.replicas > 0) {
-        // One that took long is followed by another one, which has what was written meanwhile. If that takes as long,
-        // so would all others.
+        // A slow backup is followed by a second one that has the writes made meanwhile. Accept the second even if it is
+        // slow too: a third would be no faster.
         let follows = |before: &Made| last.asked.duration_since(before.ended) < FRESH;
         let is_second = made.iter().rev().nth(1).is_some_and(follows);
         return since(last.asked) < FRESH
@@ -57,7 +56,7 @@ pub(super) fn has_all(made: &[Made], observed: &Observed, now: Timestamp) -> boo
     is_stopping || was_last(silent.unwrap_or(now))
 }
 
-/// Since when too few members answer for a write, as the status tells. None while enough do.
+/// Returns when the cluster lost quorum according to the status, or `None` while it has quorum.
 fn silent_since(observed: &Observed) -> Option<Timestamp> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let mut silent: Vec<_> =

@@ -1,7 +1,8 @@
-//! A first member that an earlier release has found to have bootstrapped an empty cluster a second time.
+//! Handles a split brain recorded by an earlier operator release: member 0 lost its data and bootstrapped an empty
+//! cluster.
 //!
-//! Members can no longer do that (`plan/seed.rs`), but the operator may be upgraded while `beganAgain` is in a status. Such a
-//! member has its old IDs, so its member list would pass for the real one.
+//! Members cannot bootstrap a cluster (`plan/seed.rs`), but the operator may be upgraded while a status has
+//! `beganAgain`. Such a member keeps its old IDs, so its member list would be mistaken for the real one.
 
 use super::Observed;
 use crate::{etcd::Member, identity::Identity};
@@ -9,7 +10,7 @@ use crate::{etcd::Member, identity::Identity};
 const IGNORED: &str = "it has bootstrapped an empty cluster, and writes to it will be lost: delete its PVC and then its pod, so that the operator replaces it";
 
 impl Observed {
-    /// Discards the answer of the member that the status marks with `beganAgain`.
+    /// Discards the status report of the member that the status marks with `beganAgain`.
     pub fn recall_first_member(&mut self) {
         let marked = self.status.members.iter().find(|it| it.began_again);
         self.second_cluster = marked.and_then(|it| u64::from_str_radix(&it.id, 16).ok());
@@ -26,16 +27,16 @@ impl Observed {
         self.status.members.iter().any(|it| it.began_again)
     }
 
-    /// Calls [`Self::recall_first_member`] if the first member lists only itself.
-    #[deprecated = "members can no longer bootstrap a cluster; use `recall_first_member`"]
+    /// Calls [`Self::discard_split_brain_report`] if the first member lists only itself.
+    #[deprecated = "members can no longer bootstrap a cluster; use `discard_split_brain_report`"]
     pub fn hear_first_member(&mut self, _identity: &Identity, list: &[Member]) {
         if list.len() == 1 {
             self.recall_first_member();
         }
     }
 
-    /// Calls [`Self::recall_first_member`] if the first member's list lacks a voter.
-    #[deprecated = "members can no longer bootstrap a cluster; use `recall_first_member`"]
+    /// Calls [`Self::discard_split_brain_report`] if the first member's list lacks a voter.
+    #[deprecated = "members can no longer bootstrap a cluster; use `discard_split_brain_report`"]
     pub fn compare_first_member(&mut self, list: &[Member]) {
         let mut voters = self.membership.members().into_iter().flatten().filter(|it| !it.learner);
         if voters.any(|voter| list.iter().all(|listed| listed.id != voter.id)) {

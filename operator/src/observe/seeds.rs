@@ -1,4 +1,4 @@
-//! The pods that create the data directories of a new cluster.
+//! Observes the seed pods, which create the data directories of a new cluster.
 
 use std::{borrow::Borrow, collections::BTreeMap};
 
@@ -23,25 +23,24 @@ use crate::{
 
 const WAL_SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 
-/// Characters of a container's last log line that a condition quotes.
+/// The maximum number of characters of a container's last log line that a condition quotes.
 const LONGEST_CAUSE: usize = 300;
 
 /// The state of a seed pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeedView {
-    /// The pod.
     pub pod: PodView,
-    /// The ID of the member whose data directory it creates.
+    /// ID of the member whose data directory the pod creates.
     pub member: Option<u64>,
     /// Whether the data directory exists, according to the readiness probe or to etcd's metrics.
     pub has_data: bool,
-    /// The cluster ID and the PVC that it was created for.
+    /// The cluster ID and the PVC that the pod was created for.
     pub inputs: Option<String>,
-    /// Why it is of no use. It is never restarted.
+    /// Why the seed pod failed. Seed pods are never restarted.
     pub failure: Option<String>,
-    /// When the last of its containers ended.
+    /// When the pod's last container exited.
     pub ended: Option<Timestamp>,
-    /// When its grace period ends, if it is being deleted with one.
+    /// End of the grace period, if the pod is being deleted gracefully.
     pub gone_by: Option<Timestamp>,
 }
 
@@ -77,8 +76,8 @@ fn seed(pod: &Pod) -> SeedView {
     }
 }
 
-/// Reads the metrics of running seeds. They show the data directory up to a second before the readiness probe does, and show that
-/// it is on disk. Readiness counts only for a seed that the operator cannot reach.
+/// Updates `has_data` from the metrics of running seed pods. Metrics show the data directory up to a second before the
+/// readiness probe does, and prove that it is on disk. Readiness is the fallback for unreachable pods.
 pub(super) async fn probe(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) {
     let running = seeds.values_mut().filter(|seed| seed.pod.runs_on());
     join_all(running.map(async |seed| {
@@ -99,7 +98,7 @@ fn has_bootstrapped(metrics: &str, member: u64) -> bool {
         && metric(metrics, WAL_SYNCS).is_some_and(|syncs| syncs >= 3)
 }
 
-/// The containers that have ended, by name.
+/// Returns the name and termination state of each container that has exited.
 fn exits(pod: &Pod) -> impl Iterator<Item = (&String, &ContainerStateTerminated)> {
     let statuses = pod.status.iter();
     let all =

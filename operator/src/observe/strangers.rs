@@ -1,9 +1,7 @@
-//! Objects that have a name which the cluster needs, and are not its own.
+//! Finds objects that have a name the cluster needs but belong to another owner, before the operator writes anything.
 //!
-//! Owns: finding them before anything is written.
-//! Always holds: what the caches do not show is asked for by name, since they hold only objects with
-//! our label. An object of a deleted EtcdCluster of the same name is no stranger: Kubernetes is about
-//! to delete it.
+//! Invariants: an object missing from the caches is fetched by name, because the caches hold only objects with our
+//! label. An object owned by a deleted EtcdCluster of the same name is no conflict: Kubernetes is about to delete it.
 
 use std::cmp::Reverse;
 
@@ -32,47 +30,52 @@ use crate::{
     object::Namespaced,
 };
 
-/// An object that is in the way.
+/// An object that has a name the cluster needs, but is not owned by the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stranger {
-    /// Its kind.
     pub kind: String,
-    /// Its name.
     pub name: String,
-    /// Whose it is, in words for people.
+    /// Description of the object's owner, for messages.
     pub owner: String,
 }
 
-/// Label of the claims of another operator that has EtcdClusters of the same group, `etcd-k8s-operator`.
+/// Label on the PVCs of `etcd-k8s-operator`, another operator with an EtcdCluster kind in the same API group.
 const OTHERS_CLAIM: &str = "etcd.etcd.io/cluster";
 
-/// What another operator has made for an EtcdCluster.
+/// Resources that another operator has created for an EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OtherOperator {
-    /// Its members may run.
+    /// The other operator's StatefulSet exists, so its members may be running.
     Members,
-    /// Their data is there.
+    /// Only the other operator's PVCs exist. Holds their names.
     Volumes(Vec<String>),
 }
 
 impl OtherOperator {
-    /// The word by which a cluster may begin beside such volumes.
+    /// Returns the other operator's PVC name prefix, which is also the `start-empty` annotation value that ignores
+    /// those PVCs.
     fn prefix(cluster: &str) -> String {
         format!("data-{cluster}")
     }
 
-    /// What there is, and the way over.
+    /// Returns a message that describes the resources and how to migrate.
     pub(crate) fn in_words(&self, namespace: &str, name: &str) -> String {
-        let way = "save its data with `etcdctl snapshot save`, and begin an EtcdCluster of another name with that file (spec.bootstrap.restore)";
+        let way = "save its data with `etcdctl snapshot save` and restore that file into an \
+             EtcdCluster with another name (spec.bootstrap.restore)";
         let join = format!(
-            "have an EtcdCluster of another name join it (spec.bootstrap.join, with the endpoint http://{name}-client.{namespace}.svc:2379), or {way}"
+            "create an EtcdCluster with another name that joins it (spec.bootstrap.join, with \
+             the endpoint http://{name}-client.{namespace}.svc:2379), or {way}"
         );
         match self {
             Self::Members => format!(
-                "StatefulSet {name} was made by another operator of EtcdClusters: nothing is changed, and its members serve on. To move, {join}"
+                "StatefulSet {name} was created by another operator and is left unchanged. To \
+                 migrate, {join}"
             ),
             Self::Volumes(claims) => format!(
-                "volumes of {name} that another operator of EtcdClusters has made are there ({}): nothing is changed. To have them served, start that operator again; to move, {way}. To begin empty beside them: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite {START_EMPTY_ANNOTATION}={}`",
+                "{name} has PVCs created by another operator ({}), which are left unchanged. To \
+                 use them, start that operator again; to migrate, {way}. To ignore them and \
+                 start empty: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+                 {START_EMPTY_ANNOTATION}={}`",
                 claims.join(", "),
                 Self::prefix(name)
             ),
@@ -80,8 +83,8 @@ impl OtherOperator {
     }
 }
 
-/// Whether another operator looks after a cluster, or has done so. What it wrote into the spec would be lost with the
-/// first write of a status.
+/// Detects whether another operator manages or has managed this EtcdCluster. The first status write would drop that
+/// operator's spec fields.
 pub(crate) fn other_operator(
     cluster: &EtcdCluster,
     set: Option<&StatefulSet>,
@@ -108,20 +111,20 @@ pub(crate) fn other_operator(
     (!names.is_empty()).then_some(OtherOperator::Volumes(names))
 }
 
-/// An EtcdCluster of the same name that is no more, and whose volumes were kept.
+/// A deleted EtcdCluster with the same name whose PVCs were retained.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EarlierCluster {
-    /// Its UID.
     pub uid: String,
-    /// Its volume claims.
+    /// Names of the retained PVCs.
     pub claims: Vec<String>,
 }
 
-/// Everything that is in the way of a cluster. `is_ours` tells of `KIND NAME` whether it was written a
-/// moment ago, so that the caches need not show it yet.
+/// Finds all objects whose names conflict with the cluster's. `is_ours` takes `KIND NAME` and returns whether the
+/// operator has just written that object, so that the caches may not have it yet.
 ///
 /// # Errors
-/// When the API server does not tell.
+///
+/// Fails if an API request fails.
 pub async fn strangers(
     kube: &Client,
     desired: &Desired,
@@ -140,7 +143,7 @@ pub async fn strangers(
         look.at::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
     )?;
     let (set, config, peers, clients, budget) = found;
-    // Where it is unknown whether there are any policies, none is written.
+    // If NetworkPolicies cannot be listed, the operator writes none, so none can conflict.
     let policy = match live.policy.as_ref().filter(|_| desired.network_policy.is_some()) {
         Some(cached) => look.at::<NetworkPolicy>(cached.as_ref(), &identity.name).await?,
         None => None,
@@ -148,11 +151,12 @@ pub async fn strangers(
     Ok([set, config, peers, clients, budget, policy].into_iter().flatten().collect())
 }
 
-/// Pods with a member's name that somebody else has made: the StatefulSet makes none beside them. Tools
-/// that restore a namespace leave such pods.
+/// Finds unowned pods that have the name of a missing member pod, which stops the StatefulSet from creating it.
+/// Namespace restore tools leave such pods.
 ///
 /// # Errors
-/// When the API server does not tell.
+///
+/// Fails if an API request fails.
 pub async fn foreign_pods(
     kube: &Client,
     identity: &Identity,
@@ -162,7 +166,7 @@ pub async fn foreign_pods(
         .await
 }
 
-/// The same for any names that the cluster needs.
+/// Finds unowned pods with any of these names.
 pub(crate) async fn foreign_pods_named(
     kube: &Client,
     identity: &Identity,
@@ -213,15 +217,19 @@ fn judge<K: Resource<DynamicType = ()>>(
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} with UID {uid}, which was deleted without it (`--cascade=orphan`): its members may serve on, and nobody looks after them; an EtcdCluster of another name can join them (spec.bootstrap.join), or begin with a snapshot (spec.bootstrap.restore)",
+            "an earlier EtcdCluster {} with UID {uid}, which was deleted with \
+             `--cascade=orphan`: its members may still be running unmanaged; an EtcdCluster with \
+             another name can join them (spec.bootstrap.join) or restore a snapshot \
+             (spec.bootstrap.restore)",
             identity.name
         ),
-        (None, None) => "somebody else".to_owned(),
+        (None, None) => "an unknown owner".to_owned(),
     };
     Some(Stranger { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
 }
 
-/// Whether an owner is the cluster, or was one of its name. Other operators have a kind of this name in another group.
+/// Whether `owner` is this EtcdCluster or an earlier one with the same name. Other operators use the same kind in other
+/// API groups.
 fn is_cluster(owner: &OwnerReference, identity: &Identity) -> bool {
     let group = owner.api_version.split('/').next();
     group == Some(&*<EtcdCluster as Resource>::group(&()))
@@ -229,8 +237,8 @@ fn is_cluster(owner: &OwnerReference, identity: &Identity) -> bool {
         && owner.name == identity.name
 }
 
-/// The earlier clusters of this name whose volumes were kept, and are owned by nobody whose deletion would take them along;
-/// the latest first. What was taken over by half belongs together all the same: its volumes have one name.
+/// Returns the deleted clusters with this name whose PVCs were retained, newest first. PVCs are grouped by name prefix,
+/// so a partly adopted set stays together.
 #[must_use]
 pub(super) fn earlier_clusters(
     claims: &Store<Packed<PersistentVolumeClaim>>,
@@ -277,7 +285,7 @@ mod tests {
         assert_eq!(owned("etcd.etcd.io/v1alpha1"), None);
         assert_eq!(owned("etcd.etcd.io/v1"), None, "of a later release");
         for others in ["operator.etcd.io/v1alpha1", "etcd.aenix.io/v1alpha1"] {
-            let stranger = owned(others).expect("a stranger");
+            let stranger = owned(others).expect("an unowned object");
             assert!(stranger.owner.contains(others), "{}", stranger.owner);
         }
     }

@@ -1,7 +1,6 @@
-//! Kubernetes objects, cut down to what matters of them.
+//! Reduces Kubernetes objects to the views that the planner reads.
 //!
-//! Owns: where in an object each part of the picture is found.
-//! Always holds: what an object does not say is absent from the picture, never made up.
+//! Invariants: a field that an object lacks is absent from its view, never guessed.
 
 use std::{borrow::Borrow, collections::BTreeMap};
 
@@ -32,7 +31,7 @@ use crate::{
     },
 };
 
-/// The members' pods by ordinal. One that a deleted cluster of the same name has left is another's.
+/// Returns the member pods by ordinal, ignoring pods left by a deleted cluster with the same name.
 pub(super) fn pods<P: Borrow<Pod>>(
     identity: &Identity,
     named: impl Fn(&str) -> Option<P>,
@@ -93,7 +92,7 @@ fn image(spec: Option<&PodSpec>) -> Option<String> {
     containers.find(|it| it.name == CONTAINER)?.image.clone()
 }
 
-/// Why a container does not run yet, in the kubelet's words.
+/// Returns the kubelet's reason and message for a waiting container.
 pub(super) fn waiting(state: &ContainerState) -> Option<String> {
     let waiting = state.waiting.as_ref()?;
     let reason = waiting.reason.clone()?;
@@ -103,7 +102,7 @@ pub(super) fn waiting(state: &ContainerState) -> Option<String> {
     })
 }
 
-/// Why a pod has no node yet, in the scheduler's words.
+/// Returns the scheduler's reason and message for an unschedulable pod.
 pub(super) fn unscheduled(status: &PodStatus) -> Option<String> {
     let mut conditions = status.conditions.iter().flatten();
     let scheduled = conditions.find(|it| it.type_ == "PodScheduled")?;
@@ -113,9 +112,8 @@ pub(super) fn unscheduled(status: &PodStatus) -> Option<String> {
     })
 }
 
-/// Both times are the kubelet's, so no other clock takes part. A pod is made unready by others too: by the
-/// node controller when it does not hear of the node, and by a container beside etcd. Neither says
-/// anything about the member.
+/// Returns when the running etcd container lost readiness. Both timestamps come from the kubelet, so clock skew does
+/// not matter. A pod made unready by the node controller or a sidecar does not count.
 fn withdrawn(status: Option<&PodStatus>, container: Option<&ContainerStatus>) -> Option<Timestamp> {
     let state = container.filter(|it| !it.ready)?.state.as_ref();
     let conditions = status.and_then(|status| status.conditions.as_ref());
@@ -126,8 +124,7 @@ fn withdrawn(status: Option<&PodStatus>, container: Option<&ContainerStatus>) ->
     since.zip(started).filter(|(since, started)| since.0 > started.0).map(|(since, _)| since.0)
 }
 
-/// A container that has ended and was not started again yet says so in its state, later in its
-/// last state.
+/// Returns the container's last exit: from `state` until it is restarted, then from `lastState`.
 fn last_exit(container: &ContainerStatus) -> Option<Exit> {
     let ended = |state: Option<&ContainerState>| state.and_then(|state| state.terminated.clone());
     let exit = ended(container.state.as_ref()).or_else(|| ended(container.last_state.as_ref()))?;
@@ -154,7 +151,7 @@ pub(super) fn claim(claim: &PersistentVolumeClaim, identity: &Identity) -> Claim
         capacity: capacity(claim).cloned(),
         volume: claim.spec.as_ref().and_then(|it| it.volume_name.clone()),
         class: claim.spec.as_ref().and_then(|it| it.storage_class_name.clone()),
-        // Kubernetes' word for a claim whose volume is no more.
+        // `Lost` means that the PVC's volume no longer exists.
         home: if phase == Some("Lost") { Home::Gone } else { Home::Unknown },
         owned: owned(claim, identity),
         restored: claim.annotations().get(RESTORED).cloned(),
@@ -170,24 +167,25 @@ pub(super) fn claim(claim: &PersistentVolumeClaim, identity: &Identity) -> Claim
     }
 }
 
-/// One of another cluster: it goes with whoever owns it.
+/// Builds the view of a PVC left by another cluster. `owned` is set if it has any owner, because it is deleted with
+/// that owner.
 pub(super) fn left(left: &PersistentVolumeClaim, identity: &Identity) -> ClaimView {
     ClaimView { owned: !left.owner_references().is_empty(), ..claim(left, identity) }
 }
 
-/// The size that a claim's volume has.
+/// Returns the PVC's actual capacity.
 pub(crate) fn capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     claim.status.as_ref()?.capacity.as_ref()?.get("storage")
 }
 
-/// The size that a claim, or a template of one, asks for.
+/// Returns the storage request of a PVC or PVC template.
 pub(crate) fn requested(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     let resources = claim.spec.as_ref()?.resources.as_ref()?;
     resources.requests.as_ref()?.get("storage")
 }
 
-/// The size that a volume keeps whatever its spec says: what was asked for, as far as it has it. A disk that somebody
-/// has given may be larger, and what storage could not give may be asked back.
+/// Returns the size below which a PVC cannot shrink: the smaller of its capacity and its request. A pre-provisioned
+/// disk may exceed the request, and a failed expansion may be reverted.
 pub(crate) fn lasting_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     Some(quantity::smaller(capacity(claim)?, requested(claim)?))
 }
@@ -196,7 +194,7 @@ pub(super) fn owned(object: &impl Resource, identity: &Identity) -> bool {
     is_owned_by(object, &identity.uid)
 }
 
-/// Whether an object belongs to the one with this UID.
+/// Whether `object` has an owner reference with this UID.
 pub(crate) fn is_owned_by(object: &impl Resource, uid: &str) -> bool {
     object.owner_references().iter().any(|it| it.uid == uid)
 }

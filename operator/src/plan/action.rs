@@ -1,176 +1,174 @@
-//! The changes that a plan may ask for.
+//! The actions that a plan can contain, with their event reasons and messages.
 //!
-//! Owns: every kind of change, why it is made, and the words for it.
-//! Always holds: an action names the very object or member that it is about, by UID or ID, so that
-//! another one of the same name survives it.
-//! Deliberately does not know: when one is right, and how it is carried out.
+//! Invariants: an action identifies its target by UID or member ID, so it never affects a replacement with the same
+//! name.
 
 use std::fmt;
 
 use super::Damage;
 use crate::version::EtcdVersion;
 
-/// A change of the cluster. A plan has at most one.
+/// A change to the cluster. A plan has at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// `MemberAdd` as learner.
+    /// Add a member as a learner (`MemberAdd`).
     AddLearner {
         /// Ordinal of the new member.
         ordinal: u32,
     },
-    /// `MemberPromote`.
+    /// Promote a learner to a voter (`MemberPromote`).
     Promote {
         /// Ordinal of the learner.
         ordinal: u32,
-        /// Its ID.
+        /// The learner's member ID.
         id: u64,
     },
-    /// Hand leadership over, so that removing the leader costs no election.
+    /// Transfer leadership, so that removing or restarting the leader causes no election.
     MoveLeader {
         /// Ordinal of the leader.
         from: u32,
-        /// Ordinal of the member that takes over.
+        /// Ordinal of the new leader.
         to: u32,
-        /// ID of the member that takes over.
+        /// Member ID of the new leader.
         id: u64,
     },
-    /// `MemberRemove`.
+    /// Remove a member from the cluster (`MemberRemove`).
     RemoveMember {
         /// Ordinal of the member.
         ordinal: u32,
-        /// Its ID.
+        /// The etcd member ID.
         id: u64,
-        /// Why it goes.
+        /// Why the member is removed.
         why: Removal,
     },
-    /// Hand leadership over where the members here take it from others, or leave it to them.
+    /// Transfer leadership to or from an external member.
     PassLeadership {
         /// Name of the leader.
         from: String,
-        /// Name of the member that takes over.
+        /// Name of the new leader.
         to: String,
-        /// Its ID.
+        /// Member ID of the new leader.
         id: u64,
     },
-    /// `MemberRemove` of one that somebody else runs.
+    /// Remove an external member (`MemberRemove`).
     RemoveOther {
-        /// Its ID.
+        /// The etcd member ID.
         id: u64,
-        /// Its name.
+        /// The etcd member name.
         name: String,
     },
-    /// `MemberUpdate`: the others reach the member at another URL.
+    /// Change a member's peer URL to or from TLS (`MemberUpdate`).
     UpdatePeerUrl {
         /// Ordinal of the member.
         ordinal: u32,
-        /// Its ID.
+        /// The etcd member ID.
         id: u64,
-        /// Whether that is over TLS.
+        /// Whether the new peer URL uses TLS.
         secure: bool,
     },
-    /// Delete a pod, so that the StatefulSet makes a new one.
+    /// Delete a pod, so that the StatefulSet recreates it.
     RestartPod {
-        /// Its ordinal.
+        /// Ordinal of the pod.
         ordinal: u32,
-        /// Its UID: another pod of the same name must survive.
+        /// UID of the pod, so that a replacement with the same name is not deleted.
         uid: String,
-        /// Why it is replaced.
+        /// Why the pod is restarted.
         why: Restart,
     },
-    /// Have a pod that does not run use the image that is wanted, without making it anew: its volume would go with it.
+    /// Update the image of a non-running pod in place. Recreating the pod would delete its terminating PVC.
     UpdateImage {
-        /// Its ordinal.
+        /// Ordinal of the pod.
         ordinal: u32,
-        /// Its UID.
+        /// UID of the pod.
         uid: String,
     },
-    /// Change a pod in a way that matters to nobody, so that the kubelet looks at it again.
+    /// Annotate a pod, so that the kubelet syncs it again immediately.
     WakeKubelet {
-        /// Its ordinal.
+        /// Ordinal of the pod.
         ordinal: u32,
-        /// Its UID.
+        /// UID of the pod.
         uid: String,
     },
-    /// Ask for a larger volume.
+    /// Expand a member's PVC.
     GrowVolume {
         /// Ordinal of the member.
         ordinal: u32,
-        /// UID of the claim.
+        /// UID of the PVC.
         uid: String,
-        /// Its new size.
+        /// The new storage request.
         size: String,
     },
-    /// Have a volume outlive its claim: a recovery goes on without the member whose data is on it.
+    /// Retain the PersistentVolume of a member that a recovery or restore leaves behind, so that it outlives its PVC.
     KeepVolume {
         /// Ordinal that the member had.
         ordinal: u32,
-        /// UID of the claim.
+        /// UID of the PVC.
         uid: String,
-        /// Name of the volume.
+        /// Name of the PersistentVolume.
         volume: String,
     },
-    /// `AlarmDeactivate` for corrupt data that has left with its member; until then etcd takes no
-    /// writes.
+    /// Disarm a `CORRUPT` alarm (`AlarmDeactivate`) once the corrupt member is gone. etcd rejects writes until then.
     DisarmAlarm {
-        /// ID that the member had.
+        /// Member ID that the alarm names.
         id: u64,
     },
-    /// `Defragment`: write a member's database anew, without what was freed in it.
+    /// Defragment a member's database to release its free space (`Defragment`).
     Defragment {
         /// Ordinal of the member.
         ordinal: u32,
-        /// Its ID.
+        /// The etcd member ID.
         id: u64,
     },
-    /// `AlarmDeactivate` for a database that was full and has room again; until then etcd takes no writes.
+    /// Disarm a `NOSPACE` alarm (`AlarmDeactivate`) once the database is below its quota. etcd rejects writes until
+    /// then.
     DisarmSpaceAlarm {
         /// ID of the member.
         id: u64,
     },
-    /// `Downgrade`: have databases written in the format of an earlier minor release.
+    /// Have etcd convert its databases to the format of an earlier minor release (`Downgrade`).
     EnableDowngrade {
-        /// A release of it.
+        /// The target version. Only its major and minor parts matter.
         to: EtcdVersion,
     },
-    /// Take that back.
+    /// Cancel a downgrade that was enabled.
     CancelDowngrade,
-    /// Delete the volume of a member that is no more.
+    /// Delete the PVC of a removed member.
     DeleteClaim {
         /// Ordinal that the member had.
         ordinal: u32,
-        /// UID of the claim: another claim of the same name must survive.
+        /// UID of the PVC, so that a replacement with the same name is not deleted.
         uid: String,
     },
 }
 
-/// Why a pod is replaced by a new one.
+/// Why a pod is restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Restart {
-    /// It was made from an earlier template: the spec has changed since.
+    /// The pod was created from an outdated template.
     Outdated,
-    /// The user has asked for it.
+    /// The user requested a restart with an annotation.
     Requested,
-    /// The user wants it stopped, and its volume kept as it is.
+    /// The user has fenced the member: it stops, and its volume stays untouched.
     Fenced,
-    /// It was stopped so, and is to run again.
+    /// The member is no longer fenced and has to start again.
     Released,
-    /// It was made for an earlier member with the same ordinal.
+    /// The pod was created for an earlier member with the same ordinal.
     EarlierMember,
-    /// Its volume went before it ran.
+    /// The pod's PVC was deleted before the pod ran.
     VolumeGone,
-    /// It is to start as a cluster of its own, since quorum is lost and the user has said so.
+    /// Quorum is lost, and the user has approved restarting the member with `force-new-cluster`.
     ForceNewCluster,
-    /// It has started as a cluster of its own and must not do so again.
+    /// The member ran with `force-new-cluster` and must restart without the flag.
     RecoveryOver,
-    /// It was killed, and the kubelet holds it back from starting again.
+    /// The container was killed and is in the kubelet's restart back-off.
     HeldBack,
-    /// Its connections to the others are stuck since it was cut off.
+    /// The member's peer connections are stuck after a network partition.
     Stranded,
-    /// It and another one wait for each other to start.
+    /// The member and another one are waiting for each other to start.
     Standoff,
-    /// It trusts no certificate that anybody still has.
+    /// The member trusts only CAs whose private keys are lost.
     Locked,
-    /// Its member was removed, and has begun an empty cluster of its own.
+    /// The pod's member was removed and has bootstrapped an empty cluster.
     #[deprecated = "never planned: members can no longer bootstrap a cluster"]
     SecondCluster,
 }
@@ -178,18 +176,18 @@ pub enum Restart {
 /// Why a member is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Removal {
-    /// Fewer members are wanted.
+    /// The desired size is smaller.
     ScaleDown,
-    /// A learner that did not start or catch up in time; it is added anew afterwards.
+    /// The learner did not start or catch up in time. It is added again afterwards.
     LearnerLate,
-    /// A learner that took itself for the member before it; it is added anew afterwards.
+    /// The learner took the ID of the previous member with its ordinal. It is added again afterwards.
     LearnerMisled,
-    /// Its data is lost; it is added anew afterwards.
+    /// The member's data is lost. It is added again afterwards.
     DataLost(Damage),
 }
 
 impl Action {
-    /// A stable word for the event.
+    /// Returns the reason of the Kubernetes event for this action.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -211,7 +209,7 @@ impl Action {
         }
     }
 
-    /// Ordinal of the member that it is about, if it is about one.
+    /// Returns the ordinal of the affected member, if the action affects one of ours.
     #[must_use]
     pub fn ordinal(&self) -> Option<u32> {
         match self {
@@ -238,13 +236,13 @@ impl Action {
 }
 
 impl Restart {
-    /// Whether nothing is wrong with the member, so that it can wait for the others.
+    /// Whether the restart is not a repair, so that it can wait until the other members are healthy.
     #[must_use]
     pub fn can_wait(self) -> bool {
         matches!(self, Self::Outdated | Self::Requested | Self::Fenced)
     }
 
-    /// A stable word for the event.
+    /// Returns the reason of the Kubernetes event for this restart.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -269,9 +267,9 @@ impl fmt::Display for Restart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Outdated => "its template is outdated",
-            Self::Requested => "its annotation asks for it",
-            Self::Fenced => "it is to stop, since the annotation etcd.etcd.io/fenced names it",
-            Self::Released => "it is to run again",
+            Self::Requested => "a restart was requested by annotation",
+            Self::Fenced => "it is fenced by the annotation etcd.etcd.io/fenced and must stop",
+            Self::Released => "it is no longer fenced",
             Self::EarlierMember => "it belongs to an earlier member",
             Self::VolumeGone => "its volume was deleted before it started",
             Self::ForceNewCluster => "it starts with force-new-cluster, as approved",
@@ -279,7 +277,7 @@ impl fmt::Display for Restart {
             Self::HeldBack => "its container was killed and is in restart back-off",
             Self::Stranded => "it is isolated from the other members",
             Self::Standoff => "it and another member wait for each other to start",
-            Self::Locked => "it trusts no certificate that anybody still has",
+            Self::Locked => "it trusts only CAs whose private keys are lost",
             #[expect(deprecated)]
             Self::SecondCluster => "its member was removed, and serves an empty cluster of its own",
         })
@@ -287,7 +285,7 @@ impl fmt::Display for Restart {
 }
 
 impl Action {
-    /// What is done to databases and alarms.
+    /// Formats the maintenance actions: alarms, defragmentation and downgrades.
     fn write_upkeep(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DisarmAlarm { id: 0 } => {
@@ -300,13 +298,14 @@ impl Action {
                 write!(f, "defragment the database of member {ordinal}")
             }
             Self::EnableDowngrade { to } => {
-                write!(f, "have databases written in the format of etcd {}.{}", to.major, to.minor)
+                write!(f, "enable the downgrade to etcd {}.{}", to.major, to.minor)
             }
-            Self::CancelDowngrade => {
-                f.write_str("have databases written in the format of the release that runs")
-            }
+            Self::CancelDowngrade => f.write_str("cancel the etcd downgrade"),
             Self::DisarmSpaceAlarm { id } => {
-                write!(f, "disarm the NOSPACE alarm of {id:x}: there is room again")
+                write!(
+                    f,
+                    "disarm the NOSPACE alarm of {id:x}: the database is below its quota again"
+                )
             }
             _ => f.write_str(self.reason()),
         }
@@ -324,10 +323,9 @@ impl fmt::Display for Action {
             Self::PassLeadership { from, to, .. } => {
                 write!(f, "move leadership from {from} to {to}")
             }
-            Self::RemoveOther { id, name } => write!(
-                f,
-                "remove member {name} ({id:x}), which somebody else runs, as requested by the annotation"
-            ),
+            Self::RemoveOther { id, name } => {
+                write!(f, "remove external member {name} ({id:x}), as requested by the annotation")
+            }
             Self::RemoveMember { ordinal, why: Removal::ScaleDown, .. } => {
                 write!(f, "remove member {ordinal}")
             }
@@ -335,21 +333,25 @@ impl fmt::Display for Action {
                 write!(f, "remove learner {ordinal}, which missed its deadline")
             }
             Self::RemoveMember { ordinal, why: Removal::LearnerMisled, .. } => {
-                write!(f, "remove learner {ordinal}, which took itself for the member before it")
+                write!(
+                    f,
+                    "remove learner {ordinal}, which started with the ID of the previous member"
+                )
             }
             Self::RemoveMember { ordinal, why: Removal::DataLost(damage), .. } => {
-                write!(f, "remove member {ordinal} to add it anew: {damage}")
+                write!(f, "remove member {ordinal} to replace it: {damage}")
             }
             Self::UpdatePeerUrl { ordinal, secure, .. } => {
-                let how = if *secure { "over TLS" } else { "without TLS" };
-                write!(f, "have the others reach member {ordinal} {how}")
+                let how = if *secure { "TLS" } else { "plain HTTP" };
+                write!(f, "switch the peer URL of member {ordinal} to {how}")
             }
             Self::RestartPod { ordinal, why, .. } => {
                 write!(f, "restart the pod of member {ordinal}: {why}")
             }
             Self::UpdateImage { ordinal, .. } => write!(
                 f,
-                "update the image of the pod of member {ordinal}, whose volume would go with the pod"
+                "update the image of the pod of member {ordinal} in place, because recreating \
+                 the pod would delete its volume"
             ),
             Self::WakeKubelet { ordinal, .. } => write!(
                 f,
@@ -361,7 +363,9 @@ impl fmt::Display for Action {
             Self::DeleteClaim { ordinal, .. } => write!(f, "delete the volume of member {ordinal}"),
             Self::KeepVolume { ordinal, volume, .. } => write!(
                 f,
-                "keep volume {volume} of the earlier member {ordinal}, which may hold what is nowhere else; when nobody needs it, set its persistentVolumeReclaimPolicy to Delete"
+                "keep volume {volume} of the former member {ordinal}, which may hold the only \
+                 copy of some writes; when it is no longer needed, set its \
+                 persistentVolumeReclaimPolicy to Delete"
             ),
             other => other.write_upkeep(f),
         }

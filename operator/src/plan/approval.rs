@@ -1,8 +1,7 @@
-//! Whether the user's approval of a recovery counts.
+//! Validates the user's approval of a quorum recovery (the `recover-quorum` annotation).
 //!
-//! Owns: the word that counts, and for which outage it does.
-//! Always holds: it names the cluster and the number of the approval, so it counts once and nowhere else;
-//! one that comes when a majority answers again, or before another outage, is used up by that.
+//! Invariants: an approval names the cluster ID and a sequence number, so it applies once and to one cluster. It
+//! expires when quorum returns or a new outage begins.
 
 use std::collections::BTreeMap;
 
@@ -18,26 +17,25 @@ use crate::{
     validate::Desired,
 };
 
-/// Members that are only silent may come back; the word is not acted on before they have been
-/// silent this long.
+/// How long quorum must be lost before an approval takes effect, because unresponsive members may come back.
 const SILENT_FOR: SignedDuration = SignedDuration::from_mins(1);
 
-/// Whether a member is told to begin anew. Its pod is then nobody else's to restart: it must do so
-/// once.
+/// Whether a member's configuration has `force-new-cluster`. Other rules must not restart pods then: the flag must be
+/// used only once.
 pub(super) fn is_told(observed: &Observed) -> bool {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
     files.any(|file| member_config::forces_new_cluster(file))
 }
 
-/// The word that counts: the cluster's ID and the number of the approval to come.
+/// Returns the annotation value that would approve the next recovery: `CLUSTER_ID/NUMBER`.
 pub(super) fn right_word(status: &EtcdClusterStatus) -> Option<String> {
     let cluster = status.cluster_id.as_deref()?;
     let number = status.recoveries + status.unused_approvals + 1;
     Some(format!("{cluster}/{number}"))
 }
 
-/// Whether the user's word is one for an outage that is over: it came when a majority answered again,
-/// or another outage has begun since, while nobody looked. An approval also ends when its survivor loses its data.
+/// Whether the user's approval has expired: quorum has returned, a new outage has begun, or the survivor has lost its
+/// data.
 pub(crate) fn is_late(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     let recovers = |member: &Member| desired.identity.recovery_of_name(&member.name).is_some();
     let over = match observed.membership.members() {
@@ -49,21 +47,22 @@ pub(crate) fn is_late(desired: &Desired, observed: &Observed, now: Timestamp) ->
         && desired.recovery_token == right_word(&observed.status)
 }
 
-/// Without a majority nothing is agreed on, so the last entry that is tells one outage from the next.
+/// Whether the commit index has advanced since the recorded outage. Nothing commits without quorum, so this is a new
+/// outage.
 pub(super) fn is_another_outage(observed: &Observed) -> bool {
     let before = observed.status.lost_at_index;
     before.is_some_and(|before| last_index(observed).is_some_and(|last| last > before))
 }
 
-/// The last entry that any member knows to be agreed on.
+/// Returns the highest commit index that any member reports.
 pub(crate) fn last_index(observed: &Observed) -> Option<u64> {
     let serving = observed.reports.values().flatten();
     let serving = serving.filter(|it| !it.learner).map(|it| it.raft_index);
     serving.chain(observed.unserved.values().copied()).max()
 }
 
-/// A cluster that was stopped, or full, was not silent before: the time of the condition is that of its
-/// last change to False, whatever the reason.
+/// Whether quorum has been lost for at least `MIN_OUTAGE_PERIOD`. Each member's `lastSeen` is checked too, because
+/// `Available` may have turned `False` earlier for another reason, such as a stop or a full database.
 pub(super) fn silent_long_enough(observed: &Observed, now: Timestamp) -> bool {
     let long = |since: &Time| now.duration_since(since.0) >= SILENT_FOR;
     let mut conditions = observed.status.conditions.iter();

@@ -1,8 +1,6 @@
-//! An independent second look at a finished plan.
+//! Checks a finished plan against safety rules, without sharing code with the planner.
 //!
-//! Owns: the rules that no plan may break, stated anew and not shared with the planner.
-//! Always holds: it is asked before every plan is carried out, and in tests; a plan that fails here
-//! is a bug.
+//! The audit runs before every plan is executed, and in tests. A finding is a bug in the planner.
 
 use std::collections::BTreeSet;
 
@@ -14,99 +12,105 @@ use crate::{
     validate::Desired,
 };
 
-/// A rule that a plan broke.
+/// A safety rule that a plan violates.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Finding {
-    /// Acts on a membership that nobody vouched for.
+    /// The plan takes an action while the membership is unknown.
     #[error("{0} is planned while the membership is unknown")]
     Blind(String),
-    /// Removes a voter although too few would answer.
-    #[error("removing {id:x} leaves {left} answering of {voters} voters")]
+    /// The plan removes a voter although the remaining responsive voters are no quorum.
+    #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
     Quorum {
-        /// Who was to go.
+        /// ID of the member to be removed.
         id: u64,
-        /// Voters that answer afterwards.
+        /// Number of responsive voters after the removal.
         left: usize,
-        /// Voters afterwards.
+        /// Number of voters after the removal.
         voters: usize,
     },
-    /// Takes a pod away from a member.
-    #[error("{replicas} pods leave a member with ordinal {ordinal} without one")]
+    /// The plan scales the StatefulSet below a member's ordinal.
+    #[error("scaling to {replicas} pods would leave member {ordinal} without a pod")]
     PodsBelowMembers {
-        /// Planned pods.
+        /// The planned StatefulSet replicas.
         replicas: u32,
-        /// The member that loses its pod.
+        /// Ordinal of the member that would lose its pod.
         ordinal: u32,
     },
-    /// Writes `new` for a cluster that has an ID.
+    /// The plan writes `initial-cluster-state: new` for a cluster that is already bootstrapped.
     #[error("initial-cluster-state: new is planned for a cluster that has an ID")]
     SecondBirth,
-    /// Restarts a voter that answers although another does not.
-    #[error("restarting member {ordinal}, which answers, while {silent:x} does not")]
+    /// The plan restarts a responsive voter while another voter is unresponsive.
+    #[error("the plan restarts healthy member {ordinal} while voter {silent:x} is not responding")]
     RestartBesideSick {
-        /// Whose pod was to go.
+        /// Ordinal of the pod to be restarted.
         ordinal: u32,
-        /// A voter that does not answer.
+        /// ID of the unresponsive voter.
         silent: u64,
     },
-    /// Restarts a healthy voter for the spec's sake while a learner is on its way.
-    #[error("restarting member {0} for an edit while a learner is there")]
+    /// The plan restarts a healthy voter for a spec change while a learner is joining.
+    #[error("the plan restarts member {0} for a spec change while a learner is joining")]
     RestartBesideLearner(u32),
-    /// Restarts a healthy leader for the spec's sake although another voter could lead.
-    #[error("restarting member {0} for an edit, which leads")]
+    /// The plan restarts a healthy leader for a spec change without transferring leadership first.
+    #[error("the plan restarts member {0} for a spec change while it is the leader")]
     LeaderRestarted(u32),
-    /// Restarts a pod other than the one that was seen.
-    #[error("the pod of member {0} that is to be restarted is not the one that was seen")]
+    /// The plan restarts a pod whose UID differs from the observed one.
+    #[error("the plan restarts a pod of member {0} whose UID differs from the observed pod's")]
     UnseenPod(u32),
-    /// Promotes a learner although too few would answer.
-    #[error("promoting {id:x} leaves {left} answering of {voters} voters")]
+    /// The plan promotes a learner although the responsive voters would be no quorum.
+    #[error("promoting learner {id:x} would leave only {left} of {voters} voters responding")]
     Promotion {
-        /// Who was to vote.
+        /// ID of the learner to be promoted.
         id: u64,
-        /// Voters that answer afterwards.
+        /// Number of responsive voters after the promotion.
         left: usize,
-        /// Voters afterwards.
+        /// Number of voters after the promotion.
         voters: usize,
     },
-    /// Removes a member for lost data although it answers and nothing speaks against its data.
-    #[error("member {0:x} is to be removed for lost data, but it answers and has its volume")]
+    /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
+    #[error("the plan removes member {0:x} for data loss, but it responds and has its volume")]
     Unproven(u64),
-    /// Removes a member that answers before another has its data.
+    /// The plan removes a responsive member before its replacement has the data.
     #[error(
-        "removing {id:x}, which answers, leaves {left} copies of the data where {wanted} are wanted"
+        "removing healthy member {id:x} would leave {left} copies of the data instead of the \
+         desired {wanted}"
     )]
     Copies {
-        /// Who was to go.
+        /// ID of the member to be removed.
         id: u64,
-        /// Voters that answer afterwards.
+        /// Number of responsive voters after the removal.
         left: u32,
-        /// Members that the user wants.
+        /// The desired number of members.
         wanted: u32,
     },
-    /// Ends a pod whose volume, with a member's data on it, goes with it.
-    #[error("the pod of member {0} is to be ended, and its volume claim is being deleted")]
+    /// The plan deletes a pod whose terminating PVC holds a member's data.
+    #[error(
+        "the plan deletes the pod of member {0} while its PVC is being deleted, which would \
+         lose its data"
+    )]
     DataGoesWithPod(u32),
-    /// Would start a second cluster beside one that works, or several, or one nobody asked for.
+    /// The plan uses `force-new-cluster` while there is quorum, on several members, or without approval.
     #[error("force-new-cluster is planned {0}")]
     Forced(&'static str),
     /// Changes the membership while a member runs that was started with `force-new-cluster`.
     #[error("{0} is planned while a member runs with force-new-cluster")]
     BesideForced(String),
-    /// Sends the others to a port where nobody listens.
-    #[error("the others are to reach member {0} where its pod does not listen")]
+    /// The plan changes a peer URL to one on which the pod does not listen.
+    #[error("the plan gives member {0} a peer URL on which its pod does not listen")]
     NoListener(u32),
-    /// Removes a member that somebody else runs, and nobody has asked for that.
-    #[error("member {0:x}, which somebody else runs, is to be removed without the user's word")]
+    /// The plan removes an external member without the user's approval.
+    #[error("the plan removes external member {0:x} without the user's approval")]
     NotDismissed(u64),
-    /// Takes the majority from those who were there before, and nobody has asked for that.
-    #[error("promoting {0:x} would keep those who were there before from going on alone")]
+    /// The plan takes the majority from the external members without the user's approval.
+    #[error(
+        "promoting learner {0:x} would leave the external members without a quorum of their own"
+    )]
     TakesTheMajority(u64),
-    /// Deletes the volume of somebody who is still a member.
-    #[error("the volume of member {0} is planned to be deleted")]
+    /// The plan deletes the PVC of a current member.
+    #[error("the plan deletes the PVC of member {0}, which is still in the cluster")]
     MembersVolume(u32),
 }
 
-/// Every rule that the plan breaks.
+/// Returns every safety rule that the plan violates.
 #[must_use]
 pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -124,7 +128,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding
     findings.extend(data_goes(desired, observed, plan));
     match observed.membership.members() {
         None => {
-            // With it, all others are members of before.
+            // During a forced start, all other pods belong to former members.
             let forcing = [Restart::ForceNewCluster, Restart::EarlierMember];
             match &plan.action {
                 Some(Action::RestartPod { why, .. })
@@ -157,7 +161,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding
     findings
 }
 
-/// Does not touch the membership, nor a pod that runs and is ready.
+/// Whether the action leaves the membership and all running, ready pods untouched.
 fn is_harmless(observed: &Observed, action: &Action) -> bool {
     match action {
         Action::GrowVolume { .. } | Action::WakeKubelet { .. } | Action::KeepVolume { .. } => true,
@@ -169,7 +173,8 @@ fn is_harmless(observed: &Observed, action: &Action) -> bool {
     }
 }
 
-/// Restarts a member that lets nobody in, while all others are ready or have come back from that.
+/// Whether the action restarts a member that trusts only lost CAs, while every other pod is ready or has the current
+/// CAs.
 fn lets_a_member_in(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: Restart::Locked, .. } = action else {
         return false;
@@ -195,7 +200,7 @@ fn pods(
     Some(Finding::PodsBelowMembers { replicas, ordinal })
 }
 
-/// Whether the user wants another cluster in place of this one, and it is backed up.
+/// Whether an in-place restore is requested for this cluster and its pre-restore backup is done.
 fn makes_room(observed: &Observed) -> bool {
     let view = observed.restore.as_ref();
     view.is_some_and(|view| {
@@ -206,7 +211,7 @@ fn makes_room(observed: &Observed) -> bool {
     })
 }
 
-/// Judged by the pods that run; one that is made anew listens at both.
+/// Checks that a running pod listens on its new peer URL. A recreated pod listens on both URLs.
 fn listener(observed: &Observed, plan: &Plan) -> Option<Finding> {
     let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else {
         return None;
@@ -245,7 +250,7 @@ fn promotion(observed: &Observed, plan: &Plan) -> Option<Finding> {
     (2 * left <= voters).then_some(Finding::Promotion { id, left, voters })
 }
 
-/// What is theirs is left to those who run other members, until the user says something else.
+/// Checks that external members are neither removed nor deprived of their majority without approval.
 fn beside_others(
     desired: &Desired,
     observed: &Observed,
@@ -292,13 +297,13 @@ fn forced(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding
     let next = observed.status.recoveries + observed.status.unused_approvals + 1;
     let word = observed.status.cluster_id.as_ref().map(|id| format!("{id}/{next}"));
     if observed.membership.members().is_some() {
-        Some(Finding::Forced("while a majority answers"))
+        Some(Finding::Forced("while the cluster has quorum"))
     } else if !forces(observed) && 2 * lead > all {
         Some(Finding::Forced("while most members see a leader"))
     } else if files.len() != 1 {
         Some(Finding::Forced("for several members at once"))
     } else if !forces(observed) && (word.is_none() || desired.recovery_token != word) {
-        Some(Finding::Forced("without the user's word"))
+        Some(Finding::Forced("without the user's approval"))
     } else {
         None
     }
@@ -321,7 +326,7 @@ fn has_its_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
     claim.is_some_and(|claim| !claim.terminating && known.is_none_or(|known| claim.uid == *known))
 }
 
-/// Who is replaced although it serves gives its data on first. Fewer may be left only on the user's wish.
+/// Checks that replacing a serving member leaves at least the desired number of copies of the data.
 fn copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding> {
     let Some(Action::RemoveMember { id, why: Removal::DataLost(Damage::VolumeGoing), .. }) =
         plan.action
@@ -337,8 +342,8 @@ fn copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding
     (left < wanted).then_some(Finding::Copies { id, left, wanted })
 }
 
-/// A claim that was deleted stays until the last pod that uses it has gone. One that never ran never
-/// will: no node is given to a pod whose claim is going.
+/// Checks that no pod is deleted while it is all that keeps a member's terminating PVC alive. A pod that never ran is
+/// exempt: it cannot be scheduled with such a PVC.
 fn data_goes(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding> {
     let stops = plan.replicas == Some(0) && desired.size == 0;
     let there = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
@@ -369,7 +374,8 @@ fn data_goes_with(desired: &Desired, observed: &Observed, ordinal: u32) -> Optio
     has_data.then_some(Finding::DataGoesWithPod(ordinal))
 }
 
-/// A member whose PVC was deleted cannot be restarted without the flag, so another one has to replace it.
+/// Checks that the membership does not change while a member runs with `force-new-cluster`. A member whose PVC was
+/// deleted is exempt: it cannot be restarted, and has to be replaced.
 fn beside_forced(
     desired: &Desired,
     observed: &Observed,
@@ -413,7 +419,7 @@ fn restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Findin
     sound.then_some(Finding::RestartBesideSick { ordinal: *ordinal, silent })
 }
 
-/// An edit of the spec costs neither an election nor a learner that has come halfway.
+/// Checks that a rollout restarts no healthy voter that is the leader, and none while a learner is joining.
 fn rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<Finding> {
     let Some(Action::RestartPod { ordinal, why: Restart::Outdated | Restart::Requested, .. }) =
         plan.action

@@ -1,9 +1,7 @@
-//! Backups that a cluster asks for by itself, and drills of them.
+//! Plans automatic backups (scheduled, pre-upgrade and pre-restore) and drills (restore tests).
 //!
-//! Owns: which backup is to be made: by the schedule, before an upgrade, and before another one is restored in place;
-//! and what is to be done for a drill.
-//! Always holds: a backup of the schedule carries its time in its name, so it is made once, by whomever. How a drill went
-//! stands in the status before its cluster is deleted.
+//! Invariants: a scheduled backup has its time in its name, so it is created only once. A drill's result is in the
+//! status before its cluster is deleted.
 
 use jiff::Timestamp;
 
@@ -15,16 +13,16 @@ use crate::{
     validate::Desired,
 };
 
-/// What is to be done for backups, beside what the plan says of members.
+/// Returns the backup, restore and drill tasks that accompany `plan`.
 pub(super) fn tasks(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
     now: Timestamp,
 ) -> Vec<Task> {
-    // Before a cluster has begun there is nothing to back up.
+    // There is nothing to back up before the cluster has started.
     let backups = observed.backups.as_ref().filter(|_| observed.status.has_started());
-    // While a backup takes its place, one would be asked for of one cluster, and made of another.
+    // A backup requested during a restore would be taken from the restored cluster instead.
     let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     // A scheduled backup prunes the store, which could delete the source of a pending restore.
     // A blocked request that the status cannot record never expires, and must not stop the schedule for good.
@@ -37,7 +35,7 @@ pub(super) fn tasks(
         stop_restore(observed),
         discard_restored_data(desired, observed),
         before_restore(desired, observed, plan),
-        // One that is made now would be old when the window opens.
+        // A pre-upgrade backup taken now would be stale when the maintenance window opens.
         backups.filter(|_| !is_closed(desired, observed, now)).and_then(before_upgrade),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled(desired, it, now)),
         follow::follow(desired, observed, is_restoring, now),
@@ -46,13 +44,14 @@ pub(super) fn tasks(
     all.into_iter().flatten().collect()
 }
 
-/// Whoever takes the word back wants nothing fetched any more.
+/// Stops the restore pod after the user has withdrawn the request.
 fn stop_restore(observed: &Observed) -> Option<Task> {
     let pod = observed.unwanted_restore.as_ref().filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
-/// A restore skips the download if the PVC already has its target. `@latest` moves on once the old cluster serves again.
+/// Discards restored data that must not be reused, because a restore skips the download if the PVC already has its
+/// target. `@latest` goes stale once the old cluster serves again.
 fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
@@ -65,7 +64,7 @@ fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task>
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
-/// What is there is backed up before another backup is restored in its place, to the store that has that one.
+/// Backs up the current data before an in-place restore, to the store of the restore's source.
 fn before_restore(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
     let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {
@@ -89,8 +88,8 @@ fn scheduled(desired: &Desired, backups: &Backups, now: Timestamp) -> Option<Tas
     Some(Task::BackUp { name: due.name, why: BackupReason::Schedule(due.time) })
 }
 
-/// One that begins runs what this cluster runs, and an image that nobody can pull would be taken for a fault of the
-/// backup: so it waits until this one runs what it is to run.
+/// Returns the next drill task. A drill uses this cluster's image, so it waits until that image runs here: a pull
+/// failure would otherwise be blamed on the backup.
 fn for_drill(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
     let (cluster, there) = (|| desired.identity.drill(), observed.drill.as_ref());
     let end = || {
@@ -98,7 +97,7 @@ fn for_drill(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp
         Some(Task::EndDrill { cluster: cluster(), uid: there.uid.clone() })
     };
     let Some(backups) = &observed.backups else {
-        // Nobody wants backups any more, or the cluster was stopped.
+        // Backups are disabled, or the cluster is stopped.
         return end();
     };
     let mut pods = observed.pods.values();
@@ -109,7 +108,7 @@ fn for_drill(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp
         (DrillStep::Wait, status) => (status != backups.drill).then_some(Task::RecordDrill(status)),
         (DrillStep::CleanUp, _) => end(),
         (DrillStep::Begin { backup }, status) => {
-            // One that is made now may delete the one that is to be proven.
+            // A running backup may prune the one that the drill would test.
             let is_backing_up = backups.latest.as_ref().is_some_and(|it| it.begun.is_some());
             let is_settled = is_settled && !is_backing_up;
             is_settled.then(|| Task::BeginDrill { cluster: cluster(), backup, status })
@@ -117,7 +116,7 @@ fn for_drill(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp
     }
 }
 
-/// A cluster that was made for a drill is compared once it serves. Its status says how that went.
+/// Compares a drill cluster with its backup once it serves. The result goes into its status.
 fn compare(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_told = observed.status.backup.is_some();

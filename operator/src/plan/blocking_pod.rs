@@ -1,27 +1,23 @@
-//! A pod that keeps a member from getting one.
+//! Deletes a stuck pod that keeps the StatefulSet from creating a member's pod.
 //!
-//! Owns: finding the pod that is in the way.
-//! Always holds: it is no member's, it has never run, and it never will: its volume is being deleted.
-//! Deliberately does not know: how it came to be there. Between the members the StatefulSet keeps a
-//! pod also where nobody lives for the moment.
+//! Invariants: the stuck pod belongs to no member, has never run, and never will, because its PVC is being deleted.
+//! Such pods exist because a StatefulSet also fills unused ordinals between members.
 //!
-//! For a pending pod the StatefulSet controller makes the volumes that it lacks, and one that is still
-//! being deleted is an error, at which it leaves the pods after it as they are
-//! (`createMissingPersistentVolumeClaims` in its `stateful_pod_control.go`). So a member further up
-//! that has lost its pod gets no other; and while it is away, etcd adds nobody for whom the pod in the
-//! way would be made anew.
+//! The StatefulSet controller creates missing PVCs for a pending pod. A terminating PVC is an error, and the controller
+//! then skips all higher ordinals (`createMissingPersistentVolumeClaims` in its `stateful_pod_control.go`). A higher
+//! member that lost its pod stays down, and meanwhile etcd rejects the new member that would replace the stuck pod.
 
 use std::collections::BTreeSet;
 
 use super::{Action, Cluster, Restart, replace};
 use crate::{observe::Observed, resources::member_config, validate::Desired};
 
-/// Restarts the pod that is in the way of a member's.
+/// Restarts the pod that blocks the creation of a member's pod, if any.
 pub(super) fn remove(cluster: &Cluster<'_>) -> Option<Action> {
     in_the_way(cluster.observed, &cluster.members.keys().copied().collect())
 }
 
-/// The same while the membership is unknown, which may be for want of that very pod: whoever has a
+/// Restarts the blocking pod while the membership is unknown, which that pod may have caused. Every ordinal with a
 /// configuration file counts as a member.
 pub(super) fn remove_blindly(desired: &Desired, observed: &Observed) -> Option<Action> {
     let files = observed.config.iter().flat_map(|files| files.keys());

@@ -13,11 +13,11 @@ use crate::{
     validate::Desired,
 };
 
-/// A kubelet refreshes a mounted ConfigMap by itself within this time.
+/// The maximum time that the kubelet takes to refresh a mounted ConfigMap by itself.
 pub(super) const REFRESHED_WITHIN: SignedDuration = SignedDuration::from_mins(3);
 
-/// Whether the cluster ever had an ID: recorded in the status, or in a member's configuration. That of a member
-/// that begins with a backup looks like one that has started before.
+/// Whether the cluster has been bootstrapped, according to the status or a member's configuration. The configuration is
+/// ignored during a restore, when it already looks like that of a started member.
 pub(super) fn happened(observed: &Observed) -> bool {
     observed.status.cluster_id.is_some()
         || (restored(observed).is_none() && is_configured(observed))
@@ -30,15 +30,15 @@ fn is_configured(observed: &Observed) -> bool {
         .is_some_and(|files| files.values().any(|file| member_config::joins_existing(file)))
 }
 
-/// The backup whose data is on the volume of the first member, while that one starts for the first time. Later
-/// the cluster has an ID, or configures more than one member.
+/// Returns the backup that was restored to the volume of member 0, until that member's first start is complete.
 pub(super) fn restored(observed: &Observed) -> Option<&String> {
     let files = observed.config.as_ref().map_or(0, |files| files.len());
     let is_new = observed.status.cluster_id.is_none() && files <= 1;
     observed.claims.get(&0).filter(|_| is_new)?.restored.as_ref()
 }
 
-/// Why a cluster does not begin although it is told with what: volumes of an earlier one have more, maybe.
+/// Returns the reason for waiting if an earlier cluster's PVCs exist. They may hold newer data than the bootstrap
+/// source.
 pub(super) fn beside(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let earlier = observed.earlier.clone();
     let earlier = earlier.filter(|_| observed.stateful_set.is_none())?;
@@ -102,8 +102,8 @@ fn started_without_seeds(desired: &Desired, observed: &Observed) -> Option<u32> 
     [configured, running].into_iter().find(|count| *count > 0).map(|count| count.min(MAX_SIZE))
 }
 
-/// Makes the kubelet replace the file with which a single member has bootstrapped without a seed. Until it does, that member
-/// would bootstrap again on an empty volume.
+/// Makes the kubelet replace the configuration file with which a single member bootstrapped without a seed pod. With
+/// that file, the member would bootstrap again on an empty volume.
 pub(super) fn refresh_first_file(
     desired: &Desired,
     observed: &Observed,

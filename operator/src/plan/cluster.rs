@@ -1,29 +1,29 @@
-//! A cluster whose membership is known, as the rules look at it.
+//! The view of a cluster with a known membership that the planner's rules work on.
 //!
-//! Owns: which member has which ordinal, and the words for what one of them lacks.
-//! Always holds: no two of ours share an ordinal, and there is at least one member. Those that somebody else runs are in a
-//! list of their own, so that no rule touches them.
+//! Invariants: there is at least one member, and no two managed members share an ordinal. External members are listed
+//! separately, so that rules do not touch them by accident.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Gate;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
-/// Log entries that a member may lack and count as up to date. etcd itself promotes at 90 % of the leader's index; this spares it calls that it would refuse.
+/// The maximum number of log entries that a member may lag and still count as caught up. etcd promotes at 90 % of the
+/// leader's index; this avoids calls that it would reject.
 pub(super) const CLOSE_ENOUGH: u64 = 1000;
 
-/// A cluster whose membership is known, every member here matched with its ordinal.
+/// A cluster whose membership is known, with each managed member mapped to its ordinal.
 pub(super) struct Cluster<'a> {
     pub(super) desired: &'a Desired,
     pub(super) observed: &'a Observed,
     pub(super) members: BTreeMap<u32, &'a Member>,
-    /// Members that somebody else runs.
+    /// External members, which this operator does not run.
     pub(super) others: Vec<&'a Member>,
     pub(super) gate: Gate,
 }
 
 impl<'a> Cluster<'a> {
-    /// None when two claim one ordinal, or one of ours has an address that we did not give it.
+    /// Returns `None` if `list` is empty, two members share an ordinal, or a managed member has an unexpected peer URL.
     pub(super) fn of(
         desired: &'a Desired,
         observed: &'a Observed,
@@ -48,12 +48,12 @@ impl<'a> Cluster<'a> {
         (!list.is_empty()).then_some(Self { desired, observed, members, others, gate })
     }
 
-    /// Voters that somebody else runs.
+    /// Returns the external voters.
     pub(super) fn other_voters(&self) -> impl Iterator<Item = &'a Member> + '_ {
         self.others.iter().copied().filter(|member| !member.learner)
     }
 
-    /// Pods that the members here need.
+    /// Returns the number of StatefulSet replicas that the managed members need.
     pub(super) fn pods(&self) -> u32 {
         self.highest_ordinal().map_or(0, |highest| highest + 1)
     }
@@ -62,8 +62,8 @@ impl<'a> Cluster<'a> {
         self.members.iter().map(|(ordinal, member)| (*ordinal, member.id)).collect()
     }
 
-    /// Members that have started once. A learner whose startup probe has succeeded has, though it
-    /// has told nobody yet: it may be promoted any moment, and must not come back without its data.
+    /// Returns the ordinals of members that have started at least once. That includes a learner that passed its startup
+    /// probe but has not published its URLs: it may be promoted at any time, and must not restart without its data.
     pub(super) fn started(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {
@@ -72,12 +72,13 @@ impl<'a> Cluster<'a> {
         started.map(|(ordinal, _)| *ordinal).collect()
     }
 
-    /// Whether a voter has a recorded volume. A first member has data on it, and may have voted, before it has published its URLs.
+    /// Whether a voter has a recorded volume. An initial member has data on it, and may have voted, before it publishes
+    /// its URLs.
     pub(super) fn is_seeded(&self, member: &Member) -> bool {
         !member.learner && self.observed.recorded(member.id).is_some_and(|it| it.volume.is_some())
     }
 
-    /// Whether the member runs as one of the cluster, by the word of its startup probe.
+    /// Whether the member's pod is running and has passed its startup probe, which shows that it has joined.
     pub(super) fn runs(&self, ordinal: u32) -> bool {
         let pod = self.observed.pods.get(&ordinal);
         pod.is_some_and(|pod| pod.running && pod.joined && !pod.terminating)
@@ -95,12 +96,12 @@ impl<'a> Cluster<'a> {
         u32::try_from(self.voters().count()).unwrap_or(u32::MAX)
     }
 
-    /// Whether members are still to come or to go.
+    /// Whether members still have to be added, promoted or removed.
     pub(super) fn is_changing(&self) -> bool {
         self.has_learners() || self.voter_count() != self.desired.size
     }
 
-    /// Whether somebody joins already, whoever runs him.
+    /// Whether the cluster has any learner, managed or external.
     pub(super) fn has_learners(&self) -> bool {
         self.learners().next().is_some() || self.others.iter().any(|it| it.learner)
     }
@@ -132,13 +133,13 @@ impl<'a> Cluster<'a> {
         let found = self.members.iter().find(|(_, member)| member.id == id);
         match (self.observed.report_of(id), found) {
             (Some(_), _) if self.observed.corruption.is_of(id) => {
-                "its data differs from the others'".to_owned()
+                "its data differs from that of the other members".to_owned()
             }
             (Some(_), Some((ordinal, _))) if self.is_withdrawn(*ordinal) => {
-                "it answers, but serves no reads that need the leader".to_owned()
+                "it responds, but fails linearizable reads".to_owned()
             }
-            (Some(report), _) if report.leader.is_none() => "it knows no leader".to_owned(),
-            (Some(_), _) => "it does not see the leader that the others see".to_owned(),
+            (Some(report), _) if report.leader.is_none() => "it has no leader".to_owned(),
+            (Some(_), _) => "it reports a different leader than the other members".to_owned(),
             (None, Some((ordinal, _))) => self.observed.silence(*ordinal),
             (None, None) => match self.others.iter().find(|it| it.id == id) {
                 Some(other) => self.observed.silence_of_other(other),

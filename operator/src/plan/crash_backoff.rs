@@ -1,10 +1,10 @@
-//! Members that Kubernetes keeps from starting although nothing is wrong with them.
+//! Skips kubelet back-offs that delay a healthy member: after its container was killed, or its PVC was bound late.
 //!
-//! Owns: who is let out of the kubelet's back-off (10 s after the second end of a container, doubling
-//! to 5 min: Kubernetes documentation, "Pod Lifecycle", container restart policy), and whose kubelet
-//! looked too early for a volume.
-//! Always holds: only a container that did its work and was killed from outside starts at once. One
-//! that ends by itself, or for its memory, would do so again: for those the back-off is made.
+//! The restart back-off is 10 s after a container's second exit and doubles up to 5 min (Kubernetes documentation, "Pod
+//! Lifecycle", container restart policy).
+//!
+//! Invariants: only a container that ran normally and was killed from outside skips it. One that exits by itself or is
+//! OOM-killed would do so again.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -14,16 +14,17 @@ use crate::{
     validate::Desired,
 };
 
-/// A container that ran this long had started well. It also bounds how often a pod is made anew.
+/// A container that ran this long counts as having started successfully. This also limits how often a pod is recreated.
 const RAN_WELL: SignedDuration = SignedDuration::from_secs(10);
-/// A container that is started at once is running again after this time.
+/// A container that is still down this long after its exit is in back-off.
 const AT_ONCE: SignedDuration = SignedDuration::from_secs(3);
-/// A pod that has an address by then was not looked at too early. Creation times carry whole seconds.
+/// A scheduled pod without an IP address at this age may be in the kubelet's volume back-off. Creation times have
+/// one-second resolution.
 const LOOKED_TOO_EARLY: SignedDuration = SignedDuration::from_secs(2);
-/// Exit codes of a process that SIGKILL or SIGTERM has ended.
+/// Exit codes of a process killed by SIGKILL or SIGTERM.
 const KILLED: [i32; 2] = [137, 143];
 
-/// A new pod for one of them: back-off is counted by pod.
+/// Recreates a pod whose killed container is in back-off. The kubelet tracks back-off per pod.
 pub(super) fn release(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Action> {
     if desired.size == 0 || approval::is_told(observed) {
         return None;
@@ -34,9 +35,8 @@ pub(super) fn release(desired: &Desired, observed: &Observed, now: Timestamp) ->
     replace::restart(observed, *ordinal, Restart::HeldBack)
 }
 
-/// A pod is given to its node a moment before its claim says that it is bound. A kubelet that looks in
-/// between fails, and tries again only after 10 to 15 s (`backOffPeriod` in its `pod_workers.go`), or
-/// when the pod changes.
+/// Triggers a resync of a pod that the kubelet saw just before its PVC was bound. The kubelet retries only after 10 to
+/// 15 s (`backOffPeriod` in its `pod_workers.go`), or when the pod changes.
 pub(super) fn wake(observed: &Observed, now: Timestamp) -> Option<Action> {
     let mut pods = observed.pods.iter();
     // A seed pod has bound such a PVC before any member existed.
@@ -63,8 +63,8 @@ pub(super) fn needs_resync(
         && age.is_some_and(|age| age >= LOOKED_TOO_EARLY)
 }
 
-/// The kubelet says so only when it looks again, 10 s later or more; but it starts what it does not
-/// hold back within a second.
+/// Whether a container that ran normally was killed and is in back-off. The kubelet reports `CrashLoopBackOff` 10 s or
+/// more late, so this also infers it from the delay: a restart without back-off takes a second.
 fn is_held_back(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else {
         return false;

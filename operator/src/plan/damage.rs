@@ -1,10 +1,8 @@
-//! Whether a member's data is lost, and how we know.
+//! Detects whether a member has lost its data. Any one piece of evidence is enough.
 //!
-//! Owns: the evidence. Any one piece is enough.
-//! Always holds: a member that answers as itself is damaged only if its hash differs from that of a
-//! majority. Silence alone is no evidence: a node that is away comes back with its data. Nor is a
-//! crash: a full disk, a refused permission or a bad setting end etcd as well, and leave its data as
-//! it was.
+//! Invariants: a responding member counts as lost only if its hash differs from the majority's. Being unreachable is no
+//! evidence, because a node may return with its data. Nor is a crash: a full disk, a permission error or a bad setting
+//! also stop etcd and leave its data intact.
 
 use std::fmt;
 
@@ -18,26 +16,25 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// How long a volume that no node can mount is waited for: a node may be replaced under its name.
+/// How long to wait for a volume that no node can mount. The node may be replaced under the same name.
 const UNREACHABLE_FOR: SignedDuration = SignedDuration::from_mins(1);
 
-/// Why a member's data is lost.
+/// The evidence that a member's data is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Its volume is another one than the one on which it last answered, or there is none.
+    /// The PVC is missing, or is not the one on which the member last responded.
     VolumeReplaced,
-    /// Its volume claim is being deleted, and no pod holds on to it any more; or one does that still
-    /// serves, and is replaced before it goes.
+    /// The PVC is being deleted. Either no pod uses it, or the member still serves and is replaced first.
     VolumeGoing,
-    /// No node can mount its volume.
+    /// No node can mount the member's volume.
     VolumeUnreachable,
-    /// It said so when it ended.
+    /// etcd's termination message shows that the data is lost.
     Said(LastWords),
-    /// Its hash differs from that of a majority.
+    /// The member's data hash differs from the majority's.
     Corrupt,
-    /// Its volume was rolled back to before a downgrade, so that its etcd release cannot read it.
+    /// The volume was rolled back to before a downgrade, so the member's etcd release cannot read it.
     NewerFormat,
-    /// It has started with its first configuration file on an empty disk.
+    /// The member started with its bootstrap configuration on an empty disk.
     #[deprecated = "never reported: members can no longer bootstrap a cluster"]
     BegunAgain,
 }
@@ -47,28 +44,30 @@ impl fmt::Display for Damage {
         match self {
             Self::VolumeReplaced => f.write_str("the volume with its data is gone"),
             Self::VolumeGoing => f.write_str("its volume is being deleted"),
-            Self::VolumeUnreachable => f.write_str("its volume is bound to a node that is no more"),
+            Self::VolumeUnreachable => {
+                f.write_str("its volume is bound to a node that no longer exists")
+            }
             Self::Said(words) => words.fmt(f),
-            Self::Corrupt => f.write_str("its data differs from the others'"),
+            Self::Corrupt => f.write_str("its data differs from that of the other members"),
             Self::NewerFormat => {
                 f.write_str("its data is from a later etcd release than the cluster runs")
             }
             #[expect(deprecated)]
-            Self::BegunAgain => f.write_str("it has begun an empty cluster of its own"),
+            Self::BegunAgain => f.write_str("it has bootstrapped an empty cluster of its own"),
         }
     }
 }
 
 impl Damage {
-    /// Whether the member must have had data, though it may have told nobody yet: a learner that
-    /// loses what it had acknowledged, before it was heard of, never starts again under its ID.
+    /// Whether this evidence proves that the member once had data, even if it never published its URLs. A learner that
+    /// loses acknowledged entries can never start again under its ID.
     pub(super) fn tells_of_earlier_data(self) -> bool {
         let words = [LastWords::LogLost, LastWords::LogCorrupt, LastWords::DatabaseCorrupt];
         matches!(self, Self::Said(said) if words.contains(&said))
     }
 }
 
-/// What is wrong with the data of the member with this ordinal and ID, if anything.
+/// Returns the evidence that the member with this ordinal and ID has lost its data, if any.
 pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> Option<Damage> {
     if observed.report_of(id).is_some() {
         return observed.corruption.is_of(id).then_some(Damage::Corrupt);
@@ -77,7 +76,7 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     let before = observed.recorded(id);
     let silent = |at_least| {
         let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
-        // A first member has a seeded volume before it has ever answered.
+        // An initial member has a seeded volume before it has ever responded.
         let never_answered = before.is_some_and(|it| it.volume.is_some() && it.version.is_none());
         let since = since.or(observed
             .pods
@@ -98,11 +97,11 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     if no_node_can_mount(pod, claim) && silent(UNREACHABLE_FOR) {
         return Some(Damage::VolumeUnreachable);
     }
-    // What a container that runs again said before is of no interest.
+    // The last exit is irrelevant once the container runs again.
     if pod.running {
         return None;
     }
-    // Once may be a disk that was mounted late; then the next start finds its data.
+    // A single failure may be a disk that was mounted late. The next start then finds its data.
     let again = pod.restarts > 0 || loops(pod);
     match words(pod).filter(|_| again)? {
         LastWords::LeftBehind => has_cluster_release(observed, pod).then_some(Damage::NewerFormat),
@@ -110,8 +109,8 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     }
 }
 
-/// Whether a majority answers, and no member runs a later minor release than this pod. If etcd in the pod calls itself too old,
-/// it is then too old only for its own data.
+/// Whether the cluster has quorum and no member runs a later minor release than this pod. If etcd in the pod then
+/// reports being too old, the cause must be its own data.
 fn has_cluster_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(release) else {
         return false;
@@ -122,27 +121,28 @@ fn has_cluster_release(observed: &Observed, pod: &PodView) -> bool {
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
-/// Kubernetes deletes a claim only when the last pod that was given to a node with it is gone. Until
-/// then the data is there, and a container that ended is started on it again.
+/// Whether the pod keeps a deleted PVC alive. Kubernetes removes a PVC only after the last scheduled pod that uses it,
+/// so until then the data is available.
 fn holds_its_volume(pod: &PodView) -> bool {
     !pod.terminating && (pod.running || pod.node.is_some() || pod.last_exit.is_some())
 }
 
-/// What a pod's container said when it ended.
+/// Returns the exit cause parsed from the container's termination message.
 pub(super) fn words(pod: &PodView) -> Option<LastWords> {
     LastWords::of(&pod.last_exit.as_ref()?.message)
 }
 
-/// Whether the kubelet says that it waits before it starts the container again.
+/// Whether the kubelet reports `CrashLoopBackOff` for the pod.
 pub(super) fn loops(pod: &PodView) -> bool {
     let trouble = pod.trouble.as_ref();
     trouble.is_some_and(|trouble| trouble.starts_with("CrashLoopBackOff"))
 }
 
-/// Where the volume and the nodes may be read, they decide: see [`Home`]. Where they may not, the
-/// scheduler's words do: it counts, for each reason, the nodes that it rules out; when the volume
-/// rules all of them out, the node that it is bound to is no more. A node that is merely away is
-/// counted under its taint. The wording changed with Kubernetes 1.33.
+/// Whether the pod's volume is pinned to a node that no longer exists.
+///
+/// Uses `ClaimView::home` if the operator can read volumes and nodes. Otherwise parses the scheduler's message: the
+/// node is gone if volume affinity rules out every node. An unreachable node is counted under its taint instead. The
+/// wording changed in Kubernetes 1.33.
 fn no_node_can_mount(pod: &PodView, claim: Option<&ClaimView>) -> bool {
     let Some(text) = pod.trouble.as_deref() else {
         return false;

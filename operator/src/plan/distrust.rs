@@ -1,10 +1,8 @@
-//! Members that trust nobody any more who still has a key.
+//! Restarts members that trust only CAs whose private keys are lost, because the cluster's TLS Secrets were deleted.
 //!
-//! Owns: what is done when somebody has deleted all Secrets of a cluster.
-//! Always holds: such members let nobody in but those who are connected already, and cannot be told of another
-//! authority while they run. They are restarted one by one, while all others are ready or have come back from that. They
-//! do not find those who have the old authorities, so there is no leader from the moment when half of them have come
-//! back until a majority has: seconds.
+//! Such members reject all new connections and cannot load another CA while they run. They are restarted one at a time,
+//! while all others are ready or already restarted. Restarted members cannot connect to the remaining ones, so the
+//! cluster has no leader for a few seconds, until a majority has restarted.
 
 use super::{Action, Restart, evacuate::takes_data_along, quorum, rollout};
 use crate::{
@@ -22,7 +20,7 @@ pub(super) fn is_locked(observed: &Observed, pod: &PodView) -> bool {
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
 
-/// The locked members that cannot be restarted, because their data would be deleted with their pods.
+/// Returns the members with a lost CA that cannot be restarted, because their PVCs would be deleted with their pods.
 fn on_deleted_claims(desired: &Desired, observed: &Observed) -> Vec<u32> {
     let locked = observed.pods.iter().filter(|(_, pod)| is_locked(observed, pod));
     locked
@@ -31,10 +29,11 @@ fn on_deleted_claims(desired: &Desired, observed: &Observed) -> Vec<u32> {
         .collect()
 }
 
-/// Restarts one of them.
+/// Restarts the next member that trusts only lost CAs.
 pub(super) fn renew(desired: &Desired, observed: &Observed) -> Option<Action> {
     let pinned = on_deleted_claims(desired, observed);
-    // Restarted members that are no majority would be cut off, and new writes would reach only the deleted volumes.
+    // If the restarted members are no majority, they would be isolated, and new writes would reach only the deleted
+    // volumes.
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     if !pinned.is_empty() && voters.saturating_sub(pinned.len()) < quorum(voters) {
         return None;

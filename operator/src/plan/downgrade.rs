@@ -1,9 +1,7 @@
-//! The way back behind a minor release of etcd.
+//! Prepares a downgrade to an earlier minor release of etcd. The restarts themselves are an ordinary rollout.
 //!
-//! Owns: having databases written in the format of the earlier release.
-//! Always holds: etcd does not start on a database of a later release, so nobody is restarted for the earlier one
-//! before every database is ready (etcd documentation, "Downgrading etcd clusters").
-//! Deliberately does not know: restarts; they are a rollout like any other.
+//! Invariants: etcd does not start on a database of a later release, so no member is restarted before every database is
+//! converted (etcd documentation, "Downgrading etcd clusters").
 
 use jiff::Timestamp;
 
@@ -18,7 +16,7 @@ use crate::{
     validate::{Desired, downgraded, release},
 };
 
-/// Asks etcd for it once all members are well, and takes it back when another version is wanted again.
+/// Enables the downgrade in etcd once all members are healthy, and cancels it if the spec returns to the later version.
 pub(super) fn prepare(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.others.is_empty() {
@@ -54,8 +52,8 @@ pub(super) fn prepare(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     })
 }
 
-/// Whether members may be restarted for the earlier release: all databases are ready. Once the pod template has that release,
-/// a silent member is one that is being restarted. With one or two members, that also takes the quorum away.
+/// Whether all databases are converted, so that members may restart on the earlier release. Once the pod template has
+/// that release, an unresponsive member is assumed to be restarting. With one or two members, that also loses quorum.
 pub(crate) fn is_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else {
         return false;

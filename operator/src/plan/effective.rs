@@ -14,10 +14,10 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// A pod that takes longer to start may need the pending edit.
+/// A pod that takes longer than this to start may need the pending edit as a repair.
 const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
-/// The spec that new pods get.
+/// The spec that new pods are rendered from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Effective {
     /// The settings that the StatefulSet and the ConfigMap already have.
@@ -40,7 +40,8 @@ pub(crate) fn choose(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     held.map_or(Effective::Pending, Effective::PendingOn)
 }
 
-/// Whether the live pod template stays. For [`Effective::PendingOn`], the controller plans again with that release.
+/// Whether the live pod template is kept. For [`EffectiveSpec::PendingOn`], the controller plans again with that
+/// release.
 pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     choose(desired, observed, now) != Effective::Pending
 }
@@ -91,7 +92,8 @@ fn cannot_be_pulled(observed: &Observed, image: &String) -> bool {
     troubles.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
 }
 
-/// Whether members stop for a snapshot that their release cannot read. The restore request then approves the upgrade.
+/// Whether an in-place restore uses a snapshot that the running release cannot read. The restore request then approves
+/// the upgrade.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     let made_by = in_place::approved(desired, observed).and_then(|source| source.etcd_version);
     made_by.is_some_and(|it| it.is_later_minor_than(running))

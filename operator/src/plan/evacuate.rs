@@ -1,10 +1,7 @@
-//! Members whose volume claim was deleted while they run.
+//! Replaces members whose PVC was deleted while they run.
 //!
-//! Owns: how their data outlives the volume.
-//! Always holds: Kubernetes keeps such a claim for as long as a pod uses it, so the running pod is the
-//! last thing that protects the data: nothing here or elsewhere in the plan restarts it. A copy more
-//! is made before one goes: a learner joins, votes, and only then the member is removed, one at a time
-//! and never below the wanted size.
+//! Invariants: Kubernetes keeps such a PVC only while a pod uses it, so no rule restarts that pod. The replacement is
+//! added and promoted before the member is removed, one at a time and never below the desired size.
 
 use super::{
     Action, Cluster, Damage, Removal, Restart, Step, Waiting, distrust, fence, moves,
@@ -17,12 +14,12 @@ use crate::{
     validate::Desired,
 };
 
-/// Adds a member, or removes one that another has been added for.
+/// Adds a replacement, or removes the member on a deleted PVC once its replacement is a voter.
 pub(super) fn evacuate(cluster: &Cluster<'_>) -> Step {
     let Some((ordinal, member)) = leaving(cluster) else {
         return Step::Settled;
     };
-    // Who joins already comes first.
+    // Let a joining learner finish first.
     if cluster.has_learners() {
         return Step::Settled;
     }
@@ -31,7 +28,7 @@ pub(super) fn evacuate(cluster: &Cluster<'_>) -> Step {
     let is_safe =
         voters.any(|(ordinal, member)| serves_for_now(cluster, ordinal, member) == Some(false));
     if cluster.voter_count() <= cluster.desired.size || !is_safe {
-        // etcd adds nobody while a voter does not answer.
+        // etcd rejects new members while a voter is unreachable.
         return match cluster.gate.sick().next() {
             Some(_) => Step::Wait(Waiting::VolumeGoing { member: name }),
             None => moves::add(cluster),
@@ -50,13 +47,13 @@ pub(super) fn evacuate(cluster: &Cluster<'_>) -> Step {
     }))
 }
 
-/// Whether a voter serves from a volume that is going.
+/// Whether a voter is serving from a deleted PVC.
 pub(super) fn is_under_way(cluster: &Cluster<'_>) -> bool {
     leaving(cluster).is_some()
 }
 
-/// Whether a learner above the wanted size is a copy that is made for one that goes. Who is silent may be another one
-/// that needs it.
+/// Whether a learner beyond the desired size is needed to replace a member on a deleted PVC. An unresponsive voter may
+/// be such a member too.
 pub(super) fn needs_another(cluster: &Cluster<'_>) -> bool {
     let wanted = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     let stays = |(ordinal, member): &(u32, &Member)| {
@@ -66,8 +63,8 @@ pub(super) fn needs_another(cluster: &Cluster<'_>) -> bool {
     is_under_way(cluster) && cluster.members.len() <= wanted.saturating_add(may_go)
 }
 
-/// What is wanted first where the user stops a cluster and some data would go with its pod: as many members as have
-/// theirs on a volume that stays, or one. None where it can stop.
+/// Returns the desired state to reach before scaling to 0, if stopping would lose data on a deleted PVC. Its size is
+/// the number of voters with intact PVCs, at least 1. `None` if the cluster can stop now.
 pub(super) fn before_the_stop(desired: &Desired, observed: &Observed) -> Option<Desired> {
     if desired.size > 0 {
         return None;
@@ -76,7 +73,7 @@ pub(super) fn before_the_stop(desired: &Desired, observed: &Observed) -> Option<
     let members = observed.membership.members().unwrap_or_default().iter();
     let is_ours = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_some();
     if members.clone().any(|it| !it.learner && !is_ours(it)) {
-        // They have the data, and the members here leave one by one.
+        // The external members have the data, and ours leave one by one.
         return None;
     }
     let stays = members.filter(|member| {
@@ -90,8 +87,8 @@ pub(super) fn before_the_stop(desired: &Desired, observed: &Observed) -> Option<
     })
 }
 
-/// Whoever has lost its volume already costs no copy and goes first; then the highest ordinal, which a later
-/// scale-down would take.
+/// Returns the next voter to replace. One whose PVC is already gone comes first, then the highest ordinal, which a
+/// later scale-down would remove anyway.
 fn leaving<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
     let observed = cluster.observed;
     cluster
@@ -100,14 +97,14 @@ fn leaving<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
         .max_by_key(|(ordinal, member)| (has_lost_its_volume(observed, *ordinal, member), *ordinal))
 }
 
-/// Whether a member serves from a volume that is going; None where it does not serve.
+/// Whether a member serves from a deleted PVC. `None` if it does not respond.
 fn serves_for_now(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Option<bool> {
     let observed = cluster.observed;
     observed.report_of(member.id)?;
     Some(is_going(observed, ordinal, observed.recorded(member.id)))
 }
 
-/// Whether the claim on which a member last answered is no more, or makes room for another already.
+/// Whether the PVC on which the member last responded is gone or already replaced.
 fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bool {
     let claim = observed.claims.get(&ordinal);
     let record = observed.recorded(member.id);
@@ -115,8 +112,8 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
-/// The action, or why it has to wait: it would end a pod whose volume goes with it. Pods that never used the data of a
-/// member are no matter. Of a pod that does not run the image can be changed, which may be what it needs.
+/// Returns `action`, or the reason for waiting if it would delete a pod and with it a member's deleted PVC. For a pod
+/// that is not running, the restart becomes an in-place image update if the image differs.
 pub(super) fn spare(
     desired: &Desired,
     observed: &Observed,
@@ -138,11 +135,11 @@ pub(super) fn spare(
     Err(Waiting::VolumeGoing { member })
 }
 
-/// Whether the volume of a member goes with its pod.
+/// Whether deleting this member's pod would lose its data, because its PVC was deleted.
 pub(super) fn takes_data_along(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     let member = desired.identity.member(ordinal);
     let known = observed.membership.members();
-    // The record may be that of the member before.
+    // The status entry may belong to the previous member with this name.
     let is_member =
         |id: &str| known.is_none_or(|all| all.iter().any(|it| format!("{:x}", it.id) == id));
     let records = observed.status.members.iter();
@@ -150,17 +147,17 @@ pub(super) fn takes_data_along(desired: &Desired, observed: &Observed, ordinal: 
     is_going(observed, ordinal, records.next())
 }
 
-/// The reason to report while a member runs on a deleted PVC.
+/// Returns the reason for waiting to report while a member runs on a deleted PVC.
 pub(crate) fn going_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let replaceable = || Some(Waiting::VolumeGoing { member: going(desired, observed)? });
     irreparable(desired, observed).or_else(replaceable)
 }
 
-/// A container that has exited this often will not start without a new pod.
+/// A container that has restarted this often is assumed to need a new pod.
 const HOPELESS_RESTARTS: u32 = 3;
 
-/// The advice for a member on a deleted PVC that needs a restart before a replacement can join. Only the user may give up its
-/// copy of the data.
+/// Returns advice for a member on a deleted PVC that needs a restart before a replacement can join. Only the user may
+/// give up its copy of the data.
 pub(super) fn irreparable(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     observed.membership.members()?;
     let (ordinal, why) = observed.pods.iter().rev().find_map(|(&ordinal, pod)| {
@@ -190,14 +187,14 @@ fn why_restart_is_needed(
     keeps_exiting.then_some("its container keeps exiting")
 }
 
-/// Members that have their data on a volume that goes with their pods, by name.
+/// Returns the name of the first member whose data is on a deleted PVC.
 pub(crate) fn going(desired: &Desired, observed: &Observed) -> Option<String> {
     let mut members = observed.status.members.iter();
     let member = members.find(|member| {
         let ordinal = desired.identity.ordinal_of_name(&member.name);
         ordinal.is_some_and(|ordinal| {
             let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
-            // One whose container was killed is about to run again.
+            // A container that was killed is about to restart.
             let has_data = pod.is_some_and(PodView::has_run);
             has_data && is_going(observed, ordinal, Some(member))
         })
@@ -205,9 +202,8 @@ pub(crate) fn going(desired: &Desired, observed: &Observed) -> Option<String> {
     Some(member.name.clone())
 }
 
-/// Whether the claim on which the member last answered is being deleted, or was taken away from under
-/// its pod; there may be another by now. The PVC may be deleted before the status has recorded it: a member that
-/// serves cannot be using a PVC that is missing or has no volume.
+/// Whether the PVC on which the member last responded is terminating, gone or replaced. This can happen before the
+/// status records the PVC, so a serving member whose PVC is missing or unbound also counts.
 fn is_going(observed: &Observed, ordinal: u32, member: Option<&MemberStatus>) -> bool {
     let known = member.and_then(|member| member.volume.as_ref());
     let runs = observed.pods.get(&ordinal).is_some_and(PodView::runs_on);

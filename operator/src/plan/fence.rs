@@ -1,9 +1,8 @@
-//! Members that their user has stopped, to look at their data or their node.
+//! Stops and restarts members that the user has fenced with the `fenced` annotation, to inspect their data or node.
 //!
-//! Owns: who of them may stop, and when they run again.
-//! Always holds: nobody stops whom the others need, and who has stopped starts only on the user's wish, whatever becomes of
-//! the others and of the pod. The volume stays as it is: etcd ends before it has touched its data, by a line in the member's
-//! file, and nobody joins or leaves meanwhile.
+//! Invariants: a member that quorum needs is not stopped. A fenced member starts again only when the user removes it
+//! from the annotation. Its volume stays untouched: a line in its configuration file makes etcd exit before it opens
+//! its data, and the cluster is not resized meanwhile.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +17,7 @@ use crate::{
 
 type Files = BTreeMap<String, String>;
 
-/// The members' files, in which those are stopped that may be.
+/// Marks the configuration file of each fenced member that can safely stop.
 pub(super) fn stopped(cluster: &Cluster<'_>, mut files: Files) -> Files {
     for (ordinal, member) in &cluster.members {
         let name = member_config::file_name(&cluster.desired.identity, *ordinal);
@@ -32,14 +31,14 @@ pub(super) fn stopped(cluster: &Cluster<'_>, mut files: Files) -> Files {
     files
 }
 
-/// The same where nobody answers for a majority: who is stopped stays so, and nobody else stops.
+/// Keeps the fence in a regenerated configuration file while there is no quorum. Adds no new fence.
 pub(super) fn still_stopped(desired: &Desired, ordinal: u32, live: &str, wanted: String) -> String {
     let id = member_config::member_id(live).unwrap_or_default();
     let stays = member_config::is_stopped(live) && is_wanted(desired, ordinal, id);
     if stays { member_config::stopped(&wanted) } else { wanted }
 }
 
-/// Stops the next one, once its file says so.
+/// Restarts the next member whose configuration file is fenced, moving leadership away first.
 pub(super) fn stop(cluster: &Cluster<'_>) -> Step {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let mut waiting = None;
@@ -64,18 +63,19 @@ pub(super) fn stop(cluster: &Cluster<'_>) -> Step {
     waiting.map_or(Step::Settled, Step::Wait)
 }
 
-/// The member that is meant, if it may stop.
+/// Finds the member that an annotation entry names, or returns why it cannot be fenced.
 fn find<'a>(cluster: &Cluster<'a>, name: &str) -> Result<(u32, &'a Member), String> {
     let (ordinal, id) = parse(cluster.desired, name);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
     let (ordinal, member) = member.ok_or("there is no such member")?;
     if id.is_some_and(|id| id != member.id) {
-        return Err("another member has its place by now".to_owned());
+        return Err("it has been replaced by a member with another ID".to_owned());
     }
     may_stop(cluster, ordinal, member).map(|()| (ordinal, member))
 }
 
-/// Whose volume somebody looks at. Whoever leaves takes his volume along, and etcd adds nobody beside one that is down.
+/// Returns the reason for waiting while a member is fenced. Removing it would delete its volume, and etcd rejects new
+/// members while one is down.
 pub(super) fn holds(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let mut members = cluster.members.iter();
@@ -86,7 +86,7 @@ pub(super) fn holds(cluster: &Cluster<'_>) -> Option<Waiting> {
     Some(Waiting::Fenced { member: desired.identity.member(*ordinal), is_resized })
 }
 
-/// Starts one that is to run again. The kubelet would wait for minutes before it looks at the new file.
+/// Restarts a pod that is no longer fenced. The kubelet would take minutes to pick up the new configuration file.
 pub(super) fn release(desired: &Desired, observed: &Observed) -> Option<Action> {
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
         has_stopped(pod) && !pod.terminating && !is_told(desired, observed, **ordinal)
@@ -94,7 +94,7 @@ pub(super) fn release(desired: &Desired, observed: &Observed) -> Option<Action> 
     replace::restart(observed, *ordinal, Restart::Released)
 }
 
-/// Whether somebody is stopped, by what the members' files say.
+/// Whether any member is fenced, according to the configuration files and the annotation.
 pub(super) fn is_anybody(desired: &Desired, observed: &Observed) -> bool {
     let files = observed.config.iter().flatten();
     files.into_iter().any(|(_, file)| member_config::is_stopped(file)) && !desired.fenced.is_empty()
@@ -103,7 +103,7 @@ pub(super) fn is_anybody(desired: &Desired, observed: &Observed) -> bool {
 fn may_stop(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Result<(), String> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if member.learner {
-        return Err("it has yet to get the data".to_owned());
+        return Err("it is still a learner".to_owned());
     }
     if is_told(desired, observed, ordinal) && !serves(observed, ordinal) {
         return Ok(());
@@ -114,7 +114,8 @@ fn may_stop(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Result<(), 
     cluster.gate.stop(member.id).map_err(|refusal| refusal.to_string())
 }
 
-/// Whether etcd has started in it. A stopped one is started again and again, and ends within a moment.
+/// Whether etcd has finished starting in the pod. A fenced container also runs briefly each time the kubelet restarts
+/// it.
 fn serves(observed: &Observed, ordinal: u32) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running && !pod.terminating);
     pod.is_some_and(|pod| pod.joined || observed.answer_of(ordinal).is_some())
@@ -124,7 +125,7 @@ fn has_stopped(pod: &PodView) -> bool {
     !pod.running && damage::words(pod) == Some(LastWords::Fenced)
 }
 
-/// Whether the file that a new pod reads has its member stopped.
+/// Whether the member's configuration file is marked as fenced.
 pub(super) fn is_told(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     let name = member_config::file_name(&desired.identity, ordinal);
     let file = observed.config.as_ref().and_then(|files| files.get(&name));
@@ -136,7 +137,8 @@ fn is_wanted(desired: &Desired, ordinal: u32, id: u64) -> bool {
     names.any(|(named, with)| named == Some(ordinal) && with.is_none_or(|with| with == id))
 }
 
-/// `demo-1`, or only `1`; with the ID of the member behind a slash it is for that one alone, and not for whoever comes after.
+/// Parses an annotation entry into an ordinal and a member ID: `demo-1` or `1`, optionally followed by `/ID` to exclude
+/// a later replacement.
 fn parse(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
     let (name, id) = name.split_once('/').map_or((name, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());

@@ -1,8 +1,8 @@
-//! The pod that stores every write.
+//! Manages the log archiver pod, which streams every etcd write to the backup store, and the full backups that it
+//! requests.
 //!
-//! Owns: when there is one, and when it needs another full backup.
-//! Always holds: there is one at a time. It ends before another etcd cluster takes the place of the one that it follows, and
-//! asks for a full backup once for each time that it could not go on.
+//! Invariants: there is one archiver pod at a time. It is deleted before a restore replaces the cluster, and gets one
+//! full backup each time it cannot continue.
 
 use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 
@@ -14,26 +14,27 @@ use crate::{
     resources::follow_pod::{follow_pod_name, log_backup_prefix},
 };
 
-/// A pod that is to be gone for this long has a node that does not answer. Two that follow do no harm.
+/// A pod still terminating this long after its deadline is on an unreachable node and is force-deleted. Two archivers
+/// do no harm.
 const GONE_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 
-/// A pod without an identity of its cloud stays for so long.
+/// The minimum age at which a pod that lacks its cloud workload identity is recreated.
 const ANOTHER_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
-/// A running agent is ready this long after a backup that it can continue from, plus one interval.
+/// Time for a running agent to become ready after a usable full backup, not counting one upload interval.
 const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// Backups in a row that are made without delay. A busy cluster needs two.
+/// Number of consecutive full backups that are taken without delay. A busy cluster needs two.
 const WITHOUT_BACKOFF: usize = 2;
-/// The delay before the next one doubles from the first to the longest.
+/// The initial delay between further full backups. It doubles up to `MAX_BACKOFF_DELAY`.
 const FIRST_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const LONGEST_DELAY: SignedDuration = SignedDuration::from_hours(6);
-/// Older backups do not lengthen the delay.
+/// Backups older than this do not increase the back-off.
 const BACKOFF_WINDOW: SignedDuration = SignedDuration::from_hours(24);
-/// Nor does a backup after which the agent stored writes for this long.
+/// A backup after which the agent stored writes for this long does not increase the back-off.
 const HELPED_FOR: SignedDuration = SignedDuration::from_mins(10);
 
-/// What is to be done for it.
+/// Returns the next task for the log archiver: create its pod, delete it, or take a full backup.
 pub(super) fn follow(
     desired: &Desired,
     observed: &Observed,
@@ -59,8 +60,8 @@ pub(super) fn follow(
         Some(it) if it.outdated_since.is_some_and(|it| now.duration_since(it) >= ANOTHER_AFTER) => {
             end(it)
         }
-        // The kubelet waits for up to five minutes before it starts it again, and a busy cluster is too far ahead by then.
-        // A running agent finds the backup by itself.
+        // The kubelet's back-off lasts up to five minutes, and a busy cluster is too far ahead by then. A running agent
+        // finds the backup by itself.
         Some(it) if has_backup(backups, it) && it.ip.is_none() => end(it),
         Some(it) => {
             let lost = || lost_request(observed, backups, it, now);
@@ -69,13 +70,14 @@ pub(super) fn follow(
     }
 }
 
-/// Whether the full backup that it could not go on without was made since.
+/// Whether a full backup has completed since the archiver requested one.
 fn has_backup(backups: &Backups, follower: &Follower) -> bool {
     let made = backups.latest.as_ref().and_then(|it| it.completed);
     follower.wants_backup.zip(made).is_some_and(|(asked, made)| made >= asked)
 }
 
-/// When a running agent became unready, if it seems to wait for a backup whose request was lost with the previous pod.
+/// Returns when a running agent became unready, if it seems to wait for a backup whose request was lost with the
+/// previous pod.
 fn lost_request(
     observed: &Observed,
     backups: &Backups,
@@ -96,7 +98,8 @@ fn ready_timeout(backups: &Backups) -> SignedDuration {
     READY_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
 }
 
-/// A full backup from which it can go on, unless one is on its way.
+/// Requests a full backup for the archiver to continue from, unless one is running, may suffice, or the back-off
+/// applies.
 fn full_backup(
     desired: &Desired,
     backups: &Backups,

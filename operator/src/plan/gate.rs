@@ -1,8 +1,6 @@
-//! The one safety gate: after this, do the verified healthy voters still hold quorum?
+//! Quorum safety checks: whether enough healthy voters remain after a step.
 //!
-//! Owns: quorum arithmetic and the judgement of who is healthy.
-//! Always holds: computed once per reconcile; every step that changes voters asks it.
-//! Deliberately does not know: why a step wants to change them.
+//! Invariants: the gate is computed once per reconcile, and every step that changes voters consults it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,28 +10,28 @@ use crate::{
     quorum::quorum,
 };
 
-/// Why a step was not let through.
+/// The error returned when a step would leave too few healthy voters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{healthy} healthy of {voters} voters would be left, {needed} are needed")]
 pub struct Refusal {
-    /// Healthy voters afterwards.
+    /// Number of healthy voters after the step.
     pub healthy: usize,
-    /// Voters afterwards.
+    /// Number of voters after the step.
     pub voters: usize,
-    /// Quorum afterwards.
+    /// Number of healthy voters that the step requires.
     pub needed: usize,
 }
 
-/// Who votes and who of them was seen healthy just now.
+/// The health of each voter in the latest observation, with quorum safety checks based on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gate {
     voters: BTreeMap<u64, bool>,
-    /// Voters that see a leader: the cluster counts on them, healthy or not.
+    /// Voters that have a leader. They count towards quorum, healthy or not.
     counted_on: BTreeSet<u64>,
 }
 
 impl Gate {
-    /// Judges every voter of the membership by its own report.
+    /// Determines each voter's health from its own status report.
     #[must_use]
     pub fn new(observed: &Observed, members: &[Member]) -> Self {
         let leader = observed.leader();
@@ -62,68 +60,70 @@ impl Gate {
         Self { voters, counted_on }
     }
 
-    /// Voters seen healthy.
+    /// Returns the number of healthy voters.
     #[must_use]
     pub fn healthy(&self) -> usize {
         self.voters.values().filter(|healthy| **healthy).count()
     }
 
-    /// All voters.
+    /// Returns the number of voters.
     #[must_use]
     pub fn voters(&self) -> usize {
         self.voters.len()
     }
 
-    /// Whether this voter was seen healthy.
+    /// Whether the voter with this ID is healthy.
     #[must_use]
     pub fn is_healthy(&self, id: u64) -> bool {
         self.voters.get(&id).copied().unwrap_or(false)
     }
 
-    /// Voters that were not.
+    /// Returns the IDs of the unhealthy voters.
     pub fn sick(&self) -> impl Iterator<Item = u64> + '_ {
         self.voters.iter().filter(|(_, healthy)| !**healthy).map(|(id, _)| *id)
     }
 
-    /// Whether a majority answers.
+    /// Whether a majority of the voters is healthy.
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         self.healthy() >= quorum(self.voters())
     }
 
-    /// May this voter be removed?
+    /// Checks that this member can be removed.
     ///
     /// # Errors
-    /// The arithmetic that speaks against it.
+    ///
+    /// Fails if the remaining healthy voters would be no quorum.
     pub fn removal(&self, id: u64) -> Result<(), Refusal> {
         let leaving = usize::from(self.voters.contains_key(&id));
         let sound = usize::from(self.is_healthy(id));
         Self::judge(self.healthy() - sound, self.voters() - leaving)
     }
 
-    /// May a learner that answers become a voter?
+    /// Checks that a responsive learner can be promoted.
     ///
     /// # Errors
-    /// The arithmetic that speaks against it.
+    ///
+    /// Fails if the healthy voters, including the new one, would be no quorum.
     pub fn promotion(&self) -> Result<(), Refusal> {
         Self::judge(self.healthy() + 1, self.voters() + 1)
     }
 
-    /// May a learner that does not answer become a voter?
+    /// Checks that a learner that does not respond yet can be promoted.
     ///
     /// # Errors
-    /// The arithmetic that speaks against it.
+    ///
+    /// Fails if the current healthy voters would be no quorum of the larger cluster.
     pub fn promotion_unseen(&self) -> Result<(), Refusal> {
         Self::judge(self.healthy(), self.voters() + 1)
     }
 
-    /// May this voter's pod be restarted because the user changed the spec? A voter that is away
-    /// already may always be; one that answers only while all the others are healthy. From three
-    /// voters on that keeps quorum. Of one or two, a restart costs it for a moment, which is what
-    /// the user asked for.
+    /// Checks that this voter's pod can be restarted for a spec change. A voter without a leader always can. With three
+    /// or more voters this keeps quorum; with one or two, the restart that the user asked for briefly loses it.
     ///
     /// # Errors
-    /// The arithmetic that speaks against it.
+    ///
+    /// Fails if the voter has a leader and another voter is unhealthy.
     pub fn restart(&self, id: u64) -> Result<(), Refusal> {
         let others = self.voters() - usize::from(self.voters.contains_key(&id));
         let sound = self.healthy() - usize::from(self.is_healthy(id));
@@ -140,10 +140,11 @@ impl Gate {
         !self.counted_on.contains(&id) || self.counted_on.len() == self.voters()
     }
 
-    /// May this voter be stopped, and stay so?
+    /// Checks that this voter can be stopped indefinitely.
     ///
     /// # Errors
-    /// The arithmetic that speaks against it.
+    ///
+    /// Fails if it cannot be restarted, or the remaining healthy voters would be no quorum.
     pub fn stop(&self, id: u64) -> Result<(), Refusal> {
         self.restart(id)?;
         Self::judge(self.healthy() - usize::from(self.is_healthy(id)), self.voters())
@@ -159,17 +160,17 @@ impl Gate {
     }
 }
 
-/// Healthy: its pod is to stay and serves reads, and it sees the same leader as the rest.
+/// Whether the member reports the same leader as the rest of the cluster.
 ///
-/// Reads count, since after a cut has healed what a member says may not reach the leader for as long
-/// as TCP waits before it sends again, while heartbeats reach the member: seen for 14 s on 3.5.21. An
-/// alarm for lack of space is shown by every member and says nothing about any of them.
+/// A healthy voter must also serve reads (see `serving_members`): after a partition heals, it may receive heartbeats
+/// while its own messages wait for a TCP retransmission (seen for 14 s on 3.5.21). A `NOSPACE` alarm is ignored,
+/// because every member reports it.
 fn healthy(report: &MemberReport, leader: Option<u64>) -> bool {
     report.leader.is_some() && report.leader == leader
 }
 
-/// Members that answer and are to stay. The alarm of one that found its data corrupt fails the readiness
-/// probe of every member (`activeAlarmCheck` in etcd's `health.go`), and says nothing about the others.
+/// Returns the IDs of responsive members whose pods are not terminating and have not lost readiness. Readiness is
+/// ignored during a `CORRUPT` alarm, which fails every member's probe (`activeAlarmCheck` in etcd's `health.go`).
 fn staying_members(observed: &Observed) -> BTreeSet<u64> {
     let mut reports = observed.all_reports();
     let alarmed = reports.any(|report| report.errors.iter().any(|it| it.contains("CORRUPT")));

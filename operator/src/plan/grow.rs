@@ -1,9 +1,7 @@
-//! Growth: learner first, promoted when it has caught up.
+//! Scales a cluster up: adds each member as a learner and promotes it once it has caught up.
 //!
-//! Owns: which member is added when, and when a learner becomes a voter.
-//! Always holds: voters grow one at a time. A learner never touches quorum and never blocks an
-//! add, so where etcd allows two learners (3.6), the second is added while the first still is one.
-//! Deliberately does not know: pods; they follow the membership.
+//! Invariants: voters are added one at a time. Learners do not affect quorum, so where etcd allows two (3.6), the
+//! second is added before the first is promoted.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,21 +11,21 @@ use super::{
 };
 use crate::{etcd::Member, validate::Desired, version::EtcdVersion};
 
-/// A learner that has stood still for this long is removed and added anew: it blocks every other change of
-/// the membership.
+/// A learner that makes no progress for this long is removed and added again, because it blocks all other membership
+/// changes.
 pub(crate) const LEARNER_DEADLINE: SignedDuration = SignedDuration::from_mins(5);
 
-/// What etcd says when it finds its ID among those that were removed.
+/// The message with which etcd exits when its member ID has been removed.
 const REMOVED: &str = "the member has been permanently removed from the cluster";
 
-/// Kubernetes cuts the fractions off the time at which it creates something.
+/// Resolution of Kubernetes creation timestamps.
 const WHOLE_SECONDS: SignedDuration = SignedDuration::from_secs(1);
 
-/// A learner this old is promoted without a second one beside it: etcd has refused the second for
-/// longer than its own rule (voters connected for 5 s) explains, so less than all is well.
+/// A learner older than this is promoted without waiting for a second one. etcd's own rule (voters connected for 5 s)
+/// does not explain rejecting the second for so long.
 const PATIENCE_FOR_A_SECOND: SignedDuration = SignedDuration::from_secs(15);
 
-/// Promotes the learner that is ready, or says what it lacks.
+/// Promotes a learner that is ready, removes one that is late or not needed, or returns the reason for waiting.
 pub(super) fn settle_learners(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let desired = cluster.desired;
     let mut first_wait = None;
@@ -48,7 +46,7 @@ pub(super) fn settle_learners(cluster: &Cluster<'_>, now: Timestamp) -> Step {
 
 fn promote(cluster: &Cluster<'_>, ordinal: u32, member: &Member, now: Timestamp) -> Step {
     let name = cluster.desired.identity.member(ordinal);
-    // Beside others it may have to wait for the user's word, with all data.
+    // With external members, a caught-up learner may have to wait for the user's approval.
     let (others, serves) = (&cluster.observed.others, cluster.observed.report_of(member.id));
     let is_reached = !others.unreached.contains(&member.id);
     let waits = member.started() && serves.is_some() && is_reached && !cluster.others.is_empty();
@@ -81,10 +79,12 @@ fn promote(cluster: &Cluster<'_>, ordinal: u32, member: &Member, now: Timestamp)
     }
 }
 
-/// Where a leader that drops a packet gives up; until then it takes who has dialled it for one that it reaches.
+/// Time after which the leader's dial to a peer times out. Until then, an incoming connection alone makes the peer
+/// appear reachable.
 const DIALS_WITHIN: SignedDuration = SignedDuration::from_secs(3);
 
-/// What speaks against a voter whom the others do not reach, though it reaches them: etcd would take it.
+/// Returns why the leader may be unable to reach the learner. etcd would promote a learner whose connections work only
+/// outbound.
 fn out_of_reach(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> Option<String> {
     let others = &cluster.observed.others;
     let url = cluster.desired.identity.peer_url(ordinal);
@@ -103,12 +103,11 @@ fn out_of_reach(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) ->
     let is_young = started.is_none_or(|it| now.duration_since(it) < DIALS_WITHIN);
     let is_unknown = others.reach_is_unknown || is_young;
     (!cluster.others.is_empty() && is_unknown)
-        .then(|| format!("it is to be seen whether the leader reaches it at {url}"))
+        .then(|| format!("waiting to confirm that the leader reaches it at {url}"))
 }
 
-/// A pod that is made anew over and over is always young, and one that never comes has no age; so
-/// what counts is since when the member has been a learner, or has got on as one. One that receives the
-/// database, or waits for a node to be made for it, would only begin again.
+/// Whether the learner has exceeded `LEARNER_TIMEOUT`, measured from its last progress because its pod may be missing
+/// or recreated. A learner that is receiving a snapshot or waiting for a node is exempt: it would only start over.
 fn is_late(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
@@ -123,15 +122,15 @@ fn learner_since(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
     Some(since.0)
 }
 
-/// A new member finds out who it is by looking for its URL in the list of any of the others. One that
-/// lags may still name the member before it; then the new one takes that ID, which is removed, writes
-/// it to its disk, and ends at every start (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`).
+/// Whether the learner started with the ID of the removed member that had its URL. A new member gets its ID from any
+/// peer's member list, which may be stale. It persists that ID and then exits at every start
+/// (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`).
 fn took_itself_for_another(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let pod = pod.filter(|pod| !pod.running);
     let exit = pod.and_then(|pod| pod.last_exit.as_ref());
     let says_so = exit.is_some_and(|exit| exit.message.contains(REMOVED));
-    // The pod of the member before says the same, and rightly.
+    // The previous member's pod exits with the same message, correctly.
     let created = pod.and_then(|pod| pod.created);
     let is_its_own = learner_since(cluster, member.id)
         .zip(created)
@@ -139,12 +138,12 @@ fn took_itself_for_another(cluster: &Cluster<'_>, ordinal: u32, member: &Member)
     !member.started() && says_so && is_its_own
 }
 
-/// A learner whose log comes as a snapshot answers clients only seven seconds later: its word of
-/// where it serves is in the snapshot, so it never applies the entry that it waits for, and says it
-/// again after that time. From 3.6 on that is so in every cluster with more than a hundred entries:
-/// etcd then compacts the first of them away (`compactRaftLog` and `memorySnapshotCount` in its
-/// `server.go`). The leader knows whether it is in sync, and refuses when it is not. It counts as a
-/// voter that does not answer, so the others must hold quorum without it.
+/// Promotes a running learner that does not serve clients yet, if the other voters keep quorum without it. The leader
+/// rejects the promotion if the learner is not in sync.
+///
+/// A learner that catches up from a snapshot serves only seven seconds later: the entry that publishes its URLs is
+/// inside the snapshot, so it times out and publishes again. From 3.6 on, this happens in every cluster with more than
+/// a hundred entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
 fn promote_unseen(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Step {
     let is_alone = cluster.others.is_empty();
     if is_alone && cluster.runs(ordinal) && cluster.gate.promotion_unseen().is_ok() {
@@ -156,8 +155,8 @@ fn promote_unseen(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Step 
     })
 }
 
-/// A second learner beside the first: only where etcd allows it, the first has joined (members that
-/// start together wait for each other's names), and every voter is well.
+/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. Members that
+/// start together wait for each other's names.
 fn second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let learners: Vec<_> = cluster.learners().collect();
     let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
@@ -177,9 +176,9 @@ fn second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> O
     }
 }
 
-/// What every voter allows: while versions are mixed, the oldest decides. A voter of whom no version
-/// is known may be of any. Who goes back a release reads the log by the limit of that one: it would leave out a second
-/// learner, and come to another membership than the others.
+/// Returns the number of learners that every voter's version allows, assuming 1 for an unknown version. A downgrade
+/// target counts too: that release would skip a second learner when replaying the log, and end up with a different
+/// membership.
 fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     if !cluster.others.is_empty() {
         return 1;
@@ -200,7 +199,7 @@ fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
         .min(desired.defaults.learners())
 }
 
-/// Adds the next member when nothing else is going on.
+/// Adds the next missing member if no other membership change is in progress.
 pub(super) fn grow(cluster: &Cluster<'_>) -> Step {
     let desired = cluster.desired;
     let complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
@@ -213,7 +212,7 @@ pub(super) fn grow(cluster: &Cluster<'_>) -> Step {
     }
     if !cluster.gate.has_quorum() {
         return Step::Wait(Waiting::MembershipUnknown {
-            why: "too few voters answer".to_owned(),
+            why: "too few voters are healthy".to_owned(),
             trouble: None,
             advice: None,
         });

@@ -1,11 +1,9 @@
-//! A backup in place of what a cluster has.
+//! Plans an in-place restore: stops the members and replaces the cluster's data with a backup. [`restore`] writes the
+//! data to the volume.
 //!
-//! Owns: when the members make room for it, and when the cluster has become another one.
-//! Always holds: nobody is stopped before the backup can be used and there is one of what is there. Each member's
-//! data stays on its volume until the first one serves with that of the backup, and for good where the user goes
-//! without a backup of it. Until that one runs, taking the word back starts the cluster as it was. The new one
-//! has IDs of its own, so whoever comes back later from the old one finds no way in.
-//! Deliberately does not know: how data gets onto a volume; see [`restore`].
+//! Invariants: no member stops before the source is usable and the current data is backed up. The old data stays on the
+//! volumes until the restored member serves, and permanently if the user skips that backup. Until then, removing the
+//! annotation restarts the old cluster. The restored cluster has new IDs, so old members cannot rejoin it.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -25,13 +23,13 @@ use crate::{
     validate::Desired,
 };
 
-/// What to do for it. None while the cluster goes on as it is.
+/// Plans the next step of an in-place restore. `None` while the cluster keeps running normally.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     if desired.size == 0 || observed.status.cluster_id.is_none() {
         return None;
     }
     if successor(desired, observed).is_some() {
-        // The status names it next, and from then on it is a cluster like any other.
+        // The next status write records the new cluster ID, which completes the restore.
         return Some(restore::waiting(None, None, false));
     }
     let lost = || lost_restore::await_request(desired, observed);
@@ -45,7 +43,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     if let Membership::Known { cluster_id, .. } = &observed.membership
         && observed.status.cluster_id != Some(format!("{cluster_id:x}"))
     {
-        // It has made room already, and the status that was seen is an old one.
+        // The restore is already complete, and the observed status is stale.
         return None;
     }
     let set = observed.stateful_set.as_ref();
@@ -54,7 +52,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
         && observed.is_restore_source_unknown()
         && (!runs || is_between_clusters(desired, observed))
     {
-        // Whoever has stopped for a backup does not start for a question without an answer.
+        // Members that were stopped for the restore must not restart because of a transient API error.
         return Some(restore::waiting(None, view.source.clone().err(), false));
     }
     let source = approved(desired, observed)?;
@@ -100,19 +98,20 @@ fn stop(desired: &Desired, observed: &Observed) -> Plan {
     Plan { config, replicas: Some(0), ..restore::waiting(None, None, false) }
 }
 
-/// The precondition that the API server confirms before a serving cluster stops for a restore: the caches may not show a deleted PVC yet.
+/// Returns the precondition to confirm before a serving cluster stops for a restore. The caches may not show a deleted
+/// PVC yet.
 pub(crate) fn asked_before_restore(plan: &Plan, observed: &Observed) -> Option<Question> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     (stops && observed.membership.is_confirmed()).then_some(Question::MayStop)
 }
 
-/// Members that take longer to stop have a problem, or their nodes have.
+/// Pods that take longer than this to stop are reported as a fault.
 const STOPS_WITHIN: SignedDuration = SignedDuration::from_mins(5);
 
-/// What is told of a first member that does not start.
-const WAY_ON: &str = "; what the spec lacks can be changed, and its pod is made anew";
+/// Advice appended when the restored member fails to start.
+const WAY_ON: &str = "; fix the spec and the pod will be recreated";
 
-/// All members are stopped: whoever reads of a fault is told how they start again.
+/// Appends to a fault message how to abort the restore and restart the old cluster.
 fn with_way_back(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(trouble), fault: true }) = &mut plan.waiting {
         trouble.push_str("; to have the cluster start as it was, remove the annotation ");
@@ -135,7 +134,7 @@ fn start(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     })
 }
 
-/// The backup for which members may be stopped.
+/// Returns the source of the restore once the members may be stopped for it.
 pub(super) fn approved<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a RestoreSource> {
     let view = observed.restore.as_ref()?;
     let source = view.source.as_ref().ok()?;
@@ -144,18 +143,21 @@ pub(super) fn approved<'a>(desired: &Desired, observed: &'a Observed) -> Option<
     (is_for_this && may).then_some(source)
 }
 
-/// Why the backup would not get onto a volume. Members that have stopped for it gain nothing by starting again.
+/// Returns why the restore cannot proceed, if anything blocks it. Some checks apply only while members run, because
+/// restarting stopped members would not help.
 fn unfit(desired: &Desired, observed: &Observed, source: &RestoreSource) -> Option<String> {
     let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
     let refused = observed.refused_write.as_ref().filter(|_| runs);
-    let refused = || refused.map(|(what, why)| format!("Kubernetes refuses to {what}: {why}"));
+    let refused =
+        || refused.map(|(what, why)| format!("Kubernetes rejected the request to {what}: {why}"));
     let is_other = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_none();
     let has_others = match observed.membership.members() {
         Some(members) => members.iter().any(is_other),
         None => observed.others_vote(&desired.identity),
     };
     if runs && fence::is_anybody(desired, observed) {
-        let why = "a member is stopped by the annotation etcd.etcd.io/fenced, and its volume would not stay as it is: remove the annotation first";
+        let why = "a member is fenced by the annotation etcd.etcd.io/fenced, and the restore would \
+             change its volume: remove the annotation first";
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_confirmed();
@@ -165,17 +167,18 @@ fn unfit(desired: &Desired, observed: &Observed, source: &RestoreSource) -> Opti
         ));
     }
     if has_others {
-        let why = "the cluster has members that somebody else runs, which would go on as they are: remove them first";
+        let why = "the cluster has external members, which would keep serving the old data: remove \
+             them first";
         return Some(why.to_owned());
     }
     restore::lacks_room(desired, observed, source).or_else(refused)
 }
 
-/// What is told while a snapshot may be on its way.
+/// Advice appended while the pre-restore backup may be running.
 const STOP_WRITING: &str =
-    "; stop whoever writes: what is written once it has been read is in no backup";
+    "; stop all writes: anything written after the snapshot is taken will be lost";
 
-/// Why a cluster goes on although the user wants it to make room.
+/// Returns why a requested in-place restore has not started yet.
 pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     observed.status.cluster_id.as_ref()?;
     let view = observed.restore.as_ref().filter(|_| desired.size > 0)?;
@@ -188,32 +191,33 @@ pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting>
     }
     let (why, fault) = match &view.first {
         First::Done => return None,
-        First::Make(name) => {
-            (format!("EtcdBackup {name} of what is there comes first{STOP_WRITING}"), false)
-        }
+        First::Make(name) => (
+            format!("EtcdBackup {name} of the current data must complete first{STOP_WRITING}"),
+            false,
+        ),
         First::Awaited { name, message, failed } => {
-            let state = if *failed { "has failed" } else { "comes first" };
+            let state = if *failed { "has failed" } else { "must complete first" };
             let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
             let reason = reason.or(message.as_deref().map(legacy::backup_wait_reason));
             if let (Some(RestoreSourceUnusable), Some(why)) = (reason, message) {
                 return Some(Waiting::RestorePending { why: why.clone(), fault: true });
             }
             let cannot = reason == Some(EtcdutlMissing);
-            // Whatever else is in the way, an image or the store, is in the way of the restore too: to go without would end
-            // there, with all members stopped.
+            // Suggest `/anyway` only for unhealthy members. An image or store problem would also fail the restore, with
+            // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
-                true => "; end the annotation with /anyway to go without",
+                true => "; to skip this backup, append /anyway to the annotation",
                 false => "",
             };
             let why = message.as_ref().map(|message| format!(" ({message}){advice}"));
             let why = why.unwrap_or_else(|| STOP_WRITING.to_owned());
-            (format!("EtcdBackup {name} of what is there {state}{why}"), *failed || cannot)
+            (format!("EtcdBackup {name} of the current data {state}{why}"), *failed || cannot)
         }
     };
     Some(Waiting::RestorePending { why, fault })
 }
 
-/// ID of the cluster that has taken the place of the one in the status, once it serves.
+/// Returns the ID of the restored cluster once it serves, while the status still has the old ID.
 pub(crate) fn successor(desired: &Desired, observed: &Observed) -> Option<u64> {
     let Membership::Known { cluster_id, .. } = &observed.membership else {
         return None;
@@ -222,8 +226,8 @@ pub(crate) fn successor(desired: &Desired, observed: &Observed) -> Option<u64> {
     (*cluster_id == expected).then_some(expected)
 }
 
-/// Which pod is left, in words. On a node that is lost they stay, and do no harm as long as they are no majority and do
-/// not have the volume that the backup goes to.
+/// Describes a remaining pod that blocks the restore. Pods stuck terminating on a lost node are ignored if they are no
+/// majority and do not include member 0, whose volume receives the backup.
 fn in_the_way(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum(voters.count());
@@ -232,6 +236,6 @@ fn in_the_way(desired: &Desired, observed: &Observed) -> Option<String> {
     found.map(|(ordinal, pod)| {
         let (name, node) = (desired.identity.member(*ordinal), pod.node.as_ref());
         let from = node.map(|node| format!(" from node {node}"));
-        format!("once pod {name} is gone{}", from.unwrap_or_default())
+        format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default())
     })
 }

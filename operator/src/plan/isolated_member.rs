@@ -1,32 +1,29 @@
-//! Members that would not find back to the others for long after the network is well again.
+//! Restarts members whose peer connections stay stuck after a network partition.
 //!
-//! Owns: who is given a new pod because its connections to the others are stuck.
-//! Always holds: only a member that answers, has heard of no leader for a while, and had served
-//! before; so nobody who is counted on, and each at most once in a life of its container, however
-//! long it stays cut off. A member that is silent is left alone.
-//! Deliberately does not know: whether the network is well again; a restart harms neither way.
+//! Invariants: only a member that responds, has served before and has had no leader for a while is restarted, at most
+//! once per container. It does not count towards quorum, so the restart is harmless even if the partition persists.
 //!
-//! etcd never closes a connection to a peer that has fallen silent: the timeouts that its
-//! `NewTimeoutTransport` gives to `http.Transport.Dial` are ignored, since `DialContext` is set too
-//! (seen in 3.5.21 and 3.6.16). So after a cut both ends wait until TCP sends again what was lost,
-//! which takes as long again as the cut was, up to two minutes (RFC 6298, section 5.5). A process
-//! that starts dials anew, and is dialled anew.
+//! etcd never closes a connection to a silent peer: the timeouts that its `NewTimeoutTransport` gives to
+//! `http.Transport.Dial` are ignored, since `DialContext` is set too (seen in 3.5.21 and 3.6.16). Both ends therefore
+//! wait for a TCP retransmission, which takes as long again as the partition lasted, up to two minutes (RFC 6298,
+//! section 5.5). A restart opens new connections in both directions.
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Action, Cluster, Restart, approval, quorum, replace};
 use crate::{observe::Observed, validate::Desired};
 
-/// Longer than it takes to find back after a moment's cut, and than elections take where their timeout is not
-/// set higher.
+/// The minimum time without a leader before a member is restarted. Exceeds a default election and the recovery from a
+/// brief partition.
 const STRANDED_FOR: SignedDuration = SignedDuration::from_secs(10);
 
-/// An election takes one to two timeouts, and another after a split vote.
+/// Returns how long a member may be leaderless before it is restarted. An election takes one to two election timeouts,
+/// and as long again after a split vote.
 fn patience(desired: &Desired) -> SignedDuration {
     STRANDED_FOR.max(SignedDuration::from_millis(desired.options.election_ms().saturating_mul(4)))
 }
 
-/// A voter that the others go on without.
+/// Restarts a voter that is isolated while the rest of the cluster has quorum.
 pub(super) fn rejoin(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let (mut voters, patience) = (cluster.voters(), patience(cluster.desired));
     let (ordinal, _) =
@@ -34,8 +31,8 @@ pub(super) fn rejoin(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     replace::restart(cluster.observed, ordinal, Restart::Stranded)
 }
 
-/// No majority has a leader although a majority runs: they do not reach each other. One that starts
-/// anew reaches all, so there is time to see what it brings about before the next one is tried.
+/// Restarts one isolated voter when a majority is running but has no leader. A restarted member reconnects to all
+/// peers, so the next restart waits for the effect.
 pub(super) fn reunite(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Action> {
     if desired.size == 0 || approval::is_told(observed) {
         return None;

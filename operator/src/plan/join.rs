@@ -1,8 +1,8 @@
-//! A cluster that begins as part of one that runs.
+//! Checks whether a new EtcdCluster can join an existing etcd cluster (`spec.bootstrap.join`). Members are then added
+//! as in any scale-up.
 //!
-//! Owns: what has to hold before anything is changed there.
-//! Always holds: the other cluster is only read. From the moment when the status has its ID, this one never begins empty.
-//! Deliberately does not know: how members are added; from then on it is growth like any other.
+//! Invariants: these checks only read the existing cluster. Once the status has its ID, this cluster never bootstraps
+//! empty.
 
 use std::net::IpAddr;
 
@@ -16,13 +16,15 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// The first release of 3.5 whose learners are not ready: before, clients are sent to one that waits for the user's word.
+/// The first 3.5 patch release whose learners fail the readiness probe. With earlier ones, clients would be routed to a
+/// learner that awaits approval.
 const LEARNERS_WAIT_ASIDE: u16 = 19;
 
-/// Only the leader's metrics show whether it reaches a learner, and any voter may become the leader.
+/// Message for a member whose metrics cannot be read. Only the leader's metrics show whether it reaches a learner, and
+/// any voter may become the leader.
 pub(super) const NEEDS_METRICS: &str = "the operator cannot read /metrics at its client URL, and needs that to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
 
-/// Whether it can be joined. None where nothing is to be.
+/// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let host = observed.others.host.as_ref()?;
     if let Some(earlier) = bootstrap::beside(desired, observed) {
@@ -44,23 +46,26 @@ fn name(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
 
-/// What speaks against it, with what to do.
+/// Returns why the cluster cannot be joined, with the remedy.
 fn refused(desired: &Desired, host: &HostCluster) -> Option<String> {
     if host.authenticates {
         return Some(
-            "its authentication is on, and the members here have no login: `etcdctl auth disable`, and enable it again once the others have left"
+            "it has authentication enabled, and the new members have no credentials: run \
+             `etcdctl auth disable`, and enable it again once the external members have left"
                 .to_owned(),
         );
     }
     if !desired.serves_plain() {
-        let why = "its clients come without TLS, and would be refused here: set spec.tls.mode to Preferred until all of them have moved";
+        let why = "its clients connect without TLS, which the new members would reject: set \
+             spec.tls.mode to Preferred until all clients have moved";
         return Some(why.to_owned());
     }
     if (desired.version.major, desired.version.minor) == (3, 5)
         && desired.version.patch < LEARNERS_WAIT_ASIDE
     {
         return Some(format!(
-            "set spec.version to 3.5.{LEARNERS_WAIT_ASIDE} or later: before, clients are sent to members that do not serve yet"
+            "set spec.version to 3.5.{LEARNERS_WAIT_ASIDE} or later: with earlier releases, \
+             clients are routed to learners that cannot serve them"
         ));
     }
     let of_members = host.members.iter().find_map(|member| {
@@ -74,56 +79,64 @@ fn unfit(desired: &Desired, host: &HostCluster, member: &Member) -> Option<Strin
     let identity = &desired.identity;
     if let Some(url) = member.peer_urls.iter().find(|url| url.starts_with("https://")) {
         return Some(format!(
-            "members reach it over TLS ({url}), and those here could not: begin with a snapshot of it instead"
+            "its peer URL uses TLS ({url}), which is not supported for joining: restore a \
+             snapshot of the cluster instead"
         ));
     }
     let leave = format!("`etcdctl member remove {:x}`", member.id);
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member(ordinal);
         return Some(format!(
-            "it has the address of {ours}: if an earlier EtcdCluster of this name has left it there, {leave}; else give this one another name"
+            "it has the peer URL of {ours}: if it is left over from an earlier EtcdCluster with \
+             this name, run {leave}; otherwise give this EtcdCluster another name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_at_home(url)) {
         return Some(format!(
-            "it tells other members that it is at {url}, where everybody finds himself: have it listen at an address of its host (--listen-peer-urls), and `etcdctl member update {:x} --peer-urls=http://ADDRESS:2380`",
+            "it advertises the peer URL {url}, which other hosts cannot reach: make it listen \
+             on an address of its host (--listen-peer-urls), and run `etcdctl member update {:x} \
+             --peer-urls=http://ADDRESS:2380`",
             member.id
         ));
     }
     if member.learner {
         return Some(
-            "it is a learner, and etcd takes one at a time: promote or remove it first".to_owned(),
+            "it is a learner, and etcd allows only one at a time: promote or remove it first"
+                .to_owned(),
         );
     }
     let HostMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
         Some(Ok(says)) => says,
         Some(Err(why)) => {
             return Some(format!(
-                "it does not answer the operator: {why}; if it is gone for good, {leave}"
+                "it does not answer the operator: {why}; if it is permanently gone, run {leave}"
             ));
         }
-        None => return Some(format!("it does not answer; if it is gone for good, {leave}")),
+        None => return Some(format!("it does not answer; if it is permanently gone, run {leave}")),
     };
     if report.leader.is_none() {
-        return Some("it sees no leader".to_owned());
+        return Some("it has no leader".to_owned());
     }
     if let Some(error) = report.errors.first() {
-        return Some(format!("it reports {}: mend that first", error.trim()));
+        return Some(format!("it reports {}: fix that first", error.trim()));
     }
     if !serves_metrics {
-        return Some(format!("{NEEDS_METRICS}, or begin with a snapshot instead"));
+        return Some(format!("{NEEDS_METRICS}, or restore a snapshot instead"));
     }
     incompatible_version(desired, &report.version)
 }
 
 fn incompatible_version(desired: &Desired, version: &str) -> Option<String> {
     let Ok(runs) = version.parse::<EtcdVersion>() else {
-        return Some(format!("it runs {version:?}, which is no release of etcd"));
+        return Some(format!(
+            "it reports the version {version:?}, which is not a valid etcd version"
+        ));
     };
     if let Err(faulty) = runs.check() {
         let least = faulty.least;
         return Some(format!(
-            "it runs etcd {runs}, which costs members or data: upgrade it to {least} first"
+            "it runs etcd {runs}, which has known bugs that can lose members or data: upgrade \
+             it to {least} first"
         ));
     }
     let wanted = desired.version;
@@ -136,7 +149,7 @@ fn incompatible_version(desired: &Desired, version: &str) -> Option<String> {
     })
 }
 
-/// Whether a URL leads everybody to himself.
+/// Whether the URL's host is `localhost`, a loopback address or the unspecified address.
 fn is_at_home(url: &str) -> bool {
     let parsed = url.parse::<http::Uri>().ok();
     let host = parsed.as_ref().and_then(http::Uri::host).unwrap_or_default();
@@ -144,12 +157,14 @@ fn is_at_home(url: &str) -> bool {
     host == "localhost" || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
 }
 
-/// A member that cannot take the database raises an alarm, and the whole cluster takes no writes.
+/// Checks that the new members' quota and volumes can hold the database. Otherwise a `NOSPACE` alarm would block writes
+/// in the whole cluster.
 fn too_large(desired: &Desired, host: &HostCluster) -> Option<String> {
     let says = || host.says.values().flatten();
     let is_said = desired.options.quota_backend_bytes.is_some();
     if !is_said && says().any(|it| it.quota.is_none()) {
-        let why = "its members do not tell how large their databases may become: set spec.options.quotaBackendBytes to what they have";
+        let why = "its members do not report their backend quota: set spec.options.quotaBackendBytes \
+             to the value that they use";
         return Some(why.to_owned());
     }
     let quota = says().filter_map(|it| it.quota).max().unwrap_or_default();
@@ -157,7 +172,8 @@ fn too_large(desired: &Desired, host: &HostCluster) -> Option<String> {
     let (needed, ours) = (quota.max(size), desired.options.quota());
     if ours < needed {
         return Some(format!(
-            "its databases may have {} MiB, and those here {}: set spec.options.quotaBackendBytes to {needed}",
+            "its database can grow to {} MiB, but the new members' quota is {} MiB: set \
+             spec.options.quotaBackendBytes to {needed}",
             needed >> 20,
             ours >> 20
         ));

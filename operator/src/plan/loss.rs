@@ -1,8 +1,6 @@
-//! What has become of the voters of a cluster that has lost its majority.
+//! Classifies the voters of a cluster that has lost quorum as lost, unresponsive or surviving.
 //!
-//! Owns: who is lost, who is silent, who survives, and which survivor knows most.
-//! Always holds: a survivor is who runs on its data, whether it serves clients or not.
-//! Deliberately does not know: what the user says to it.
+//! Invariants: a survivor is any voter that runs with its data, whether or not it serves clients.
 
 use std::{cmp::Reverse, fmt};
 
@@ -11,35 +9,34 @@ use jiff::Timestamp;
 use super::{Damage, damage, evacuate, quorum, recover::hex};
 use crate::{api::MemberStatus, observe::Observed, validate::Desired};
 
-/// What has become of the voters that were known last.
+/// The state of the last known voters of a cluster without quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loss {
-    /// Voters that had a say.
+    /// Number of voters in the last known membership.
     pub voters: usize,
-    /// Their data is lost, and why.
+    /// Names of the voters whose data is lost, with the evidence.
     pub lost: Vec<(String, Damage)>,
-    /// They do not answer, and why; their data may be there.
+    /// Names of the unresponsive voters, with the reason. Their data may still exist.
     pub silent: Vec<(String, String)>,
-    /// They run and have their data, the most advanced first.
+    /// Voters that run with their data, the most up to date first.
     pub survivors: Vec<Survivor>,
     /// The number of external voters that answer. They have their data, but the operator cannot restart them.
     pub external: usize,
-    /// Those of all that see a leader: when most do, quorum is not lost, only slow to answer.
+    /// Number of voters that have a leader. If they are a majority, the cluster is only slow and has not lost quorum.
     pub led: usize,
 }
 
-/// A member that runs on its data but finds no majority.
+/// A voter that runs with its data in a cluster without quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
-    /// Its ordinal.
     pub ordinal: u32,
-    /// Its name.
+    /// The member's name.
     pub member: String,
-    /// Its ID.
+    /// The etcd member ID.
     pub id: u64,
-    /// Raft term; unknown of one that serves nobody.
+    /// The Raft term. Unknown if the member does not serve clients.
     pub term: Option<u64>,
-    /// Last index that it knows to be agreed on.
+    /// The member's Raft commit index.
     pub index: u64,
 }
 
@@ -53,7 +50,7 @@ pub(super) struct LearnerCopy {
 }
 
 impl LearnerCopy {
-    /// The copy with the highest revision, if any learner has received data and still has it.
+    /// Returns the copy with the highest revision, if any learner has received data and still has it.
     pub(super) fn newest(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Self> {
         let learners = observed.status.members.iter().filter(|it| it.learner);
         let copies = learners.filter_map(|member| {
@@ -77,8 +74,8 @@ impl Loss {
             loss.voters += 1;
             loss.judge(desired, observed, member, now);
         }
-        // What is agreed on is one sequence, so who knows more of it knows all that the others know,
-        // whatever its term.
+        // Committed entries form one sequence, so the member with the most has all that the others have, whatever its
+        // term.
         let revision = |it: &Survivor| observed.revision_of(it.ordinal);
         let is_pinned = |it: &Survivor| evacuate::takes_data_along(desired, observed, it.ordinal);
         let survivors = &mut loss.survivors;
@@ -116,7 +113,7 @@ impl Loss {
         }
     }
 
-    /// Whether no majority can ever answer again.
+    /// Whether so many voters have lost their data that quorum can never return.
     pub(super) fn for_good(&self) -> bool {
         self.voters > 0 && self.voters - self.lost.len() < quorum(self.voters)
     }
@@ -132,7 +129,8 @@ impl fmt::Display for Loss {
             parts.push(format!("{member} does not answer ({why})"));
         }
         for Survivor { member, term, index, .. } in &self.survivors {
-            let term = term.map_or("no clients".to_owned(), |term| format!("raft term {term}"));
+            let term =
+                term.map_or("not serving clients".to_owned(), |term| format!("raft term {term}"));
             parts.push(format!("{member} has its data ({term}, index {index})"));
         }
         if self.external > 0 {

@@ -18,7 +18,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Waits for the user, if the restored data is lost and the user has not asked for another attempt.
+/// Returns a waiting plan if the restored data is lost and the user has not requested another attempt.
 pub(super) fn await_request(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let (source, pod) = lost(desired, observed)?;
     let member = desired.identity.member(0);
@@ -50,7 +50,7 @@ pub(super) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool 
     lost(desired, observed).is_some_and(|(_, pod)| is_requested_since(observed, pod))
 }
 
-/// The IDs of the restored cluster and its member, if the configuration names that member.
+/// Returns the IDs of the restored cluster and its member, if the configuration names that member.
 pub(super) fn started_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
     let replaces = observed.status.cluster_id.as_ref()?;
     let on_claim = observed.claims.get(&0).and_then(|it| it.restored.as_deref());
@@ -68,7 +68,7 @@ fn source(observed: &Observed) -> Option<&RestoreSource> {
     observed.restore.as_ref()?.source.as_ref().ok()
 }
 
-/// The source of the restore and the member's pod, if the member was started and its data is gone.
+/// Returns the source of the restore and the member's pod, if the member was started and its data is gone.
 fn lost<'a>(
     desired: &Desired,
     observed: &'a Observed,
@@ -93,8 +93,8 @@ fn is_requested_since(observed: &Observed, pod: Option<&PodView>) -> bool {
     requested.is_some() && requested == stamp(observed, pod)
 }
 
-/// The time in the request. If the operator's clock is ahead, the pod seems older than the outage, and the request would be
-/// rejected as one for an earlier outage.
+/// Returns the timestamp that a new request must name: the pod's creation time, but not before the outage began. If the
+/// operator's clock is ahead, the request would otherwise be rejected as one for an earlier outage.
 fn stamp(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     Some(pod?.created?).max(outage_start(observed))
 }

@@ -1,8 +1,6 @@
-//! When healthy members may be disturbed.
+//! Decides whether healthy members may be disrupted, based on the maintenance windows and the user's approval.
 //!
-//! Owns: whether it is time for it, by the windows in the spec or the user's approval.
-//! Always holds: nothing that is broken waits for a window, and nobody who joins or leaves.
-//! Deliberately does not know: what is to be done.
+//! Invariants: repairs and scaling never wait for a window.
 
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 
@@ -12,15 +10,15 @@ use crate::{
     resources::stateful_set::RENDERING, validate::Desired,
 };
 
-/// For how long an approval counts.
+/// How long a maintenance approval stays valid.
 const APPROVED_FOR: SignedDuration = SignedDuration::from_hours(24);
 
-/// Whether healthy members are to be left alone now.
+/// Whether the maintenance window is closed, so that healthy members must not be disrupted.
 pub(crate) fn is_closed(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     state(desired, observed, now) != WindowState::Open
 }
 
-/// Where a database is full, what gives it room is a repair, and waits for no window.
+/// Returns the window state, which is always open during a `NOSPACE` alarm because freeing space is a repair.
 fn state(desired: &Desired, observed: &Observed, now: Timestamp) -> WindowState {
     let is_full = observed.all_reports().any(MemberReport::has_space_alarm);
     if is_full { WindowState::Open } else { window(desired, now) }
@@ -36,7 +34,7 @@ fn window(desired: &Desired, now: Timestamp) -> WindowState {
     windows.map_or(WindowState::Open, |windows| windows.at(now))
 }
 
-/// Why `what` is not done now, if healthy members are to be left alone.
+/// Returns the reason for waiting if the maintenance window is closed. `what` describes the deferred work.
 pub(super) fn wait(
     desired: &Desired,
     observed: &Observed,
@@ -52,7 +50,7 @@ pub(super) fn wait(
     let word = format!(
         "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {MAINTENANCE_ANNOTATION}=$(date -u +%FT%TZ)`"
     );
-    // What a new release does differently is nothing that the spec asks for.
+    // Differences that come from a new operator release are not a spec edit.
     let mut pods = observed.pods.values();
     let is_edited = pods.any(|pod| is_outdated(desired, pod) && pod.rendering == RENDERING);
     Some(Waiting::OutsideWindow { what, opens, word, unread, is_edited })
@@ -63,7 +61,7 @@ fn is_approved(desired: &Desired, now: Timestamp) -> bool {
     since.is_some_and(|since| since <= now && now.duration_since(since) < APPROVED_FOR)
 }
 
-/// A time, or a day or a time of it in UTC.
+/// Parses the approval annotation: a timestamp, or a date or date-time in UTC.
 fn approved_at(word: &str) -> Option<Timestamp> {
     let word = word.trim();
     let in_utc = || {

@@ -1,10 +1,10 @@
-//! What to do next, and why not more.
+//! The planner: decides the operator's next step from the desired state, the observed state and the time.
 //!
-//! Owns: the order of work. A plan has the declared state of Kubernetes objects, at most one
-//! action, what else is to be done beside it, and, when it waits, the reason as data.
-//! Always holds: `plan` is a synchronous function of its arguments. Voters change one at a time;
-//! pods follow the membership, never the other way round; what is unknown is left alone.
-//! Deliberately does not know: how anything is read or written.
+//! A [`Plan`] holds the desired Kubernetes objects, at most one action, additional tasks, and the reason for waiting,
+//! if any.
+//!
+//! Invariants: `plan` is a pure function. Voters change one at a time. Pods follow the etcd membership, never the
+//! reverse. Unknown state is left unchanged.
 
 mod action;
 mod approval;
@@ -91,38 +91,38 @@ use crate::{
     validate::Desired,
 };
 
-/// What to do next.
+/// The planner's decision for one reconcile round.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
-    /// The members' configuration files as they should be; None leaves them as they are.
+    /// The desired member configuration files. `None` leaves them unchanged.
     pub config: Option<BTreeMap<String, String>>,
-    /// Pods that the StatefulSet should have; None leaves it as it is, or absent.
+    /// The desired StatefulSet replicas. `None` leaves the StatefulSet unchanged, or absent.
     pub replicas: Option<u32>,
-    /// Voters that the disruption budget protects.
+    /// Number of voters that the PodDisruptionBudget protects.
     pub protected_voters: u32,
     /// The one change to make, if any.
     pub action: Option<Action>,
-    /// Whether pods are still made as before.
+    /// Whether the live pod template is kept instead of being updated.
     pub keeps_template: bool,
-    /// The one that would be made if the cluster were not paused.
+    /// The action that would be taken if the cluster were not paused.
     pub on_hold: Option<Action>,
-    /// What is to be done for the backup that the cluster begins with.
+    /// The next step in restoring a backup.
     pub restoring: Option<Restoring>,
     /// The next step in the bootstrap of an empty cluster.
     pub seeding: Option<Seeding>,
-    /// Why the last attempt to restore has failed.
+    /// Why the last restore attempt failed.
     pub restore_failure: Option<String>,
     /// The annotations that the advice in `waiting` asks the user to set.
     pub approvals: Vec<Approval>,
-    /// What else is to be done, in this order, whatever becomes of the rest.
+    /// Additional tasks to run in order, regardless of the outcome of the action.
     pub tasks: Vec<Task>,
-    /// What stands in the way of more.
+    /// Why the operator cannot make further progress, if it is waiting.
     pub waiting: Option<Waiting>,
-    /// Name of the rule that acts, or else of the one that waits.
+    /// Name of the rule that chose the action, or else of the rule that is waiting.
     pub rule: Option<&'static str>,
 }
 
-/// Decides what to do next.
+/// Computes the operator's next step for a cluster.
 #[must_use]
 pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if desired.deleting {
@@ -141,13 +141,13 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let keeps_template = effective::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
-        // A pod that is made as before reads what it could read before.
+        // Pods with the old template must keep getting settings that work with it.
         plan.config = plan.config.map(|files| member_config::with_live_settings(files, live));
     }
     if desired.paused { on_hold(plan) } else { plan }
 }
 
-/// What is told of a paused cluster, and done beside its members.
+/// Reduces a plan for a paused cluster to its status information and the tasks that do not touch members.
 fn on_hold(plan: Plan) -> Plan {
     Plan {
         tasks: plan.tasks.into_iter().filter(|task| !task.is_for_members()).collect(),
@@ -186,7 +186,8 @@ fn for_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     plan
 }
 
-/// While members make room for a backup, and the first one starts with it, an edit of the spec may be the cure.
+/// Keeps the pod repair rules running during an in-place restore, so that a spec edit can fix a member that fails to
+/// start.
 fn looked_after(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
@@ -195,7 +196,7 @@ fn looked_after(plan: Plan, desired: &Desired, observed: &Observed, now: Timesta
     plan.with(rules::cure(desired, observed, now))
 }
 
-/// The cluster goes on. Whoever wants a backup in its place is told before all else why not yet.
+/// Plans normal operation. If an in-place restore is pending, its reason for waiting takes precedence.
 fn as_it_is(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let plan = by_membership(desired, observed, now);
     match in_place::pending(desired, observed) {
@@ -216,12 +217,12 @@ fn by_membership(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan
     }
 }
 
-/// The cluster serves, and whoever has no login can change nothing in it. Kubernetes' side of it is looked after.
+/// Plans for a cluster whose membership cannot be read without etcd credentials. Only Kubernetes-side repairs are made.
 fn withheld(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     Plan::wait(Waiting::LoginRequired).with(rules::cure(desired, observed, now))
 }
 
-/// Nobody answers for a majority: what may be the cure and harms nobody is done.
+/// Plans for a cluster without quorum, adding repairs that are safe without it.
 fn without_majority(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let mut plan = unknown(desired, observed, now, why);
     let begun = plan.action.take();
@@ -239,7 +240,7 @@ fn without_majority(desired: &Desired, observed: &Observed, now: Timestamp, why:
     }
 }
 
-/// Nobody answers for a majority: nothing is changed that could make it worse.
+/// Chooses between recovery, bootstrap and stopping while the membership is unknown.
 fn unknown(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let happened = bootstrap::happened(observed);
     if desired.size > 0 && happened {
@@ -265,7 +266,8 @@ fn unknown(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) ->
     let files = observed.config.as_ref().map_or(0, BTreeMap::len);
     let live = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
     if live > 0 && observed.others_vote(&desired.identity) {
-        // Those here leave one by one, once a majority answers; who is stopped at once costs the others theirs.
+        // Stopping all pods at once could cost the external members their quorum. Wait, and then remove members one by
+        // one.
         let (trouble, why) = (first_trouble(desired, observed), why.to_owned());
         return Plan {
             protected_voters: u32::try_from(files).unwrap_or(u32::MAX),
@@ -293,7 +295,9 @@ fn known(
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
     if others::have_begun_anew(observed, members) {
-        let why = "those who were there before know nothing of the members here, and have less data: they have begun anew, maybe without their volumes; stop them, or lead clients here";
+        let why = "the external members do not list this cluster's members and have less data: they \
+             were probably bootstrapped again without their volumes; stop them, or point clients \
+             at this cluster";
         let (trouble, advice) = (None, None);
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
     }
@@ -308,7 +312,7 @@ fn known(
         let files = member_config::files_beside(desired, &ids, &started, &cluster.others);
         fence::stopped(&cluster, files)
     };
-    // Where there are others, members leave, and the cluster goes on.
+    // With external members, size 0 removes our members and leaves the cluster running.
     if desired.size == 0 && cluster.others.is_empty() {
         return Plan {
             config: Some(files()),
@@ -322,7 +326,7 @@ fn known(
         config: Some(files()),
         replicas: Some(cluster.pods()),
         protected_voters: match observed.status.guest && others::go_on_alone(&cluster) {
-            // Nobody depends on a guest.
+            // The external members keep quorum without ours.
             true => 1,
             false => cluster.voter_count().max(desired.size),
         },
@@ -342,8 +346,8 @@ fn known(
     plan.with(rules::grow_volumes(desired, observed))
 }
 
-/// Somebody has given a member another address, or two have one. The membership is left alone, but what the members have
-/// keeps being looked after.
+/// Plans for a member with an unexpected or duplicate peer URL. The membership is left unchanged, and the members keep
+/// their pods.
 fn moved_member(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
     let pod_of = |id| {
         let runs =
@@ -384,7 +388,7 @@ fn first_trouble(desired: &Desired, observed: &Observed) -> Option<String> {
     })
 }
 
-/// What only waits for a pod waits for the user when Kubernetes refuses to make it.
+/// Returns the reason for waiting if Kubernetes rejects the creation of a member's pod.
 fn refused_pod(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let (ordinal, why) = observed.refused_pods.first_key_value()?;
     Some(Waiting::KubernetesRefuses {
@@ -398,12 +402,12 @@ impl Plan {
         Self { waiting: Some(waiting), ..Self::default() }
     }
 
-    /// The same with the name of the rule that it follows, unless one for a part of it has acted.
+    /// Sets the rule name, unless a more specific rule has set it.
     fn by(self, rule: &'static str) -> Self {
         Self { rule: self.rule.or(Some(rule)), ..self }
     }
 
-    /// The same with the action of a rule, if one has something to do.
+    /// Sets the action and its rule name, if there is one.
     fn with(self, decided: Option<(Action, &'static str)>) -> Self {
         match decided {
             Some((action, rule)) => Self { action: Some(action), rule: Some(rule), ..self },

@@ -1,12 +1,11 @@
-//! Moves that several rules make.
+//! Steps that several rules share: adding a learner, checking a removal and transferring leadership.
 //!
-//! Owns: who joins next, who leads next, and whether a member that answers may leave.
-//! Always holds: whoever leads hands over before it goes.
+//! Invariants: a leader transfers leadership before it is removed.
 
 use super::{Action, Cluster, Refusal, Step, Waiting, others};
 
-/// The lowest free ordinal. Above the members nothing may be left of whoever had it before; between
-/// them the volume is on its way out and goes when the pod is restarted.
+/// Adds a learner at the lowest free ordinal. Above the highest member, it first waits until the previous pod and PVC
+/// are gone. In a gap between members, the old PVC is deleted when the pod restarts.
 pub(super) fn add(cluster: &Cluster<'_>) -> Step {
     if let Some(waiting) = others::blocking_voter(cluster) {
         return Step::Wait(waiting);
@@ -26,14 +25,14 @@ pub(super) fn add(cluster: &Cluster<'_>) -> Step {
     Step::Act(Action::AddLearner { ordinal })
 }
 
-/// A member that still answers leaves only while all the others are well.
+/// Checks that a member can be removed. A responsive member is removed only while all other voters are healthy.
 pub(super) fn may_go(cluster: &Cluster<'_>, id: u64) -> Result<(), Refusal> {
     cluster.gate.removal(id)?;
     cluster.gate.restart(id)
 }
 
-/// Leadership for the best of the other voters, if any of them is healthy. Where all members here are to leave, it goes to
-/// one that stays.
+/// Transfers leadership to the best other healthy voter, if there is one. When scaling to 0, an external voter is
+/// preferred.
 pub(super) fn hand_over(cluster: &Cluster<'_>, from: u32, leaving: u64) -> Option<Action> {
     if cluster.desired.size == 0
         && let Some(action) = pass_to_external(cluster, from)
@@ -51,7 +50,8 @@ pub(super) fn pass_to_external(cluster: &Cluster<'_>, from: u32) -> Option<Actio
     Some(Action::PassLeadership { from, to: cluster.name_of(other.id), id: other.id })
 }
 
-/// The healthy voter that has applied most; the lowest ordinal among equals, since it stays.
+/// Returns the ordinal and ID of the healthy voter with the highest applied index. Ties go to the lowest ordinal, which
+/// a scale-down keeps.
 pub(super) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Option<(u32, u64)> {
     cluster
         .voters()

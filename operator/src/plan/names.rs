@@ -1,4 +1,4 @@
-//! Names of actions and waiting reasons, as the `planned` log event gives them.
+//! Variant names of actions and waiting reasons, as used in the `planned` log event.
 
 use super::{Action, Waiting};
 

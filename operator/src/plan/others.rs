@@ -1,10 +1,9 @@
-//! Members that somebody else runs.
+//! Rules for external members (those that this operator does not run): reports them, and removes them on the user's
+//! approval.
 //!
-//! Owns: who of them leaves on the user's word, and what that word is.
-//! Always holds: they count for quorum, and no other rule touches them. Where they were there before, they can go on
-//! without the members here until the user has given that word; so a cut, a deletion or a change of mind costs them
-//! nothing.
-//! Deliberately does not know: how a cluster comes to have such members; see [`join`](super::join).
+//! Invariants: external members count towards quorum, and no other rule touches them. After a [`join`](super::join),
+//! they keep a quorum of their own until the user approves their removal, so a partition or deleting the EtcdCluster
+//! does not affect them.
 
 use super::{Action, Approval, Cluster, Step, Waiting, moves, quorum, recovery_advice::Advice};
 use crate::{
@@ -13,7 +12,7 @@ use crate::{
     observe::Observed,
 };
 
-/// The annotation that has these members removed.
+/// Returns the `remove-members` annotation that approves removing these member IDs.
 fn removal(identity: &Identity, ids: impl Iterator<Item = String>) -> Approval {
     let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
     Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
@@ -27,7 +26,7 @@ fn word_for(cluster: &Cluster<'_>, members: &[&Member]) -> String {
     removal_of(cluster, members).command(&cluster.desired.identity)
 }
 
-/// The removal that this waiting reason offers to the user, if any.
+/// Returns the removal approval that this waiting reason offers to the user, if any.
 pub(super) fn offered_removal(cluster: &Cluster<'_>, waiting: &Waiting) -> Option<Approval> {
     match waiting {
         Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
@@ -41,27 +40,28 @@ pub(super) fn offered_removal(cluster: &Cluster<'_>, waiting: &Waiting) -> Optio
     }
 }
 
-/// Who is meant to stay: the user has not named them.
+/// Returns the external members whose removal the user has not approved.
 fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
     let named = &cluster.observed.others.dismissed;
     cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
-/// Whether those who were there before go on without the members here, should these be gone.
+/// Whether the remaining healthy external members are a quorum without this operator's members.
 pub(super) fn go_on_alone(cluster: &Cluster<'_>) -> bool {
     let healthy = staying(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     healthy.count() >= quorum(cluster.gate.voters())
 }
 
-/// Whether one more voter here would keep the others from going on alone.
+/// Whether promoting another managed member would leave the external members of a joined cluster without their own
+/// quorum.
 pub(super) fn need_their_majority(cluster: &Cluster<'_>) -> bool {
     let healthy = staying(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     let is_guest = cluster.observed.status.guest && staying(cluster).next().is_some();
     is_guest && healthy.count() < quorum(cluster.gate.voters() + 1)
 }
 
-/// Removes one of those that are to leave: the dead first, the leader last. Where all of them leave, the members here are
-/// there and well before, and have the data from then on.
+/// Removes the next external member that is approved for removal: unhealthy ones first, the leader last. A healthy one
+/// waits until the managed voters are healthy and, if all external members leave, at the desired size.
 pub(super) fn dismiss(cluster: &Cluster<'_>) -> Step {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let dismissed = cluster.others.iter().filter(|it| named.contains(&it.id));
@@ -76,7 +76,8 @@ pub(super) fn dismiss(cluster: &Cluster<'_>) -> Step {
     }
     let mut ours = cluster.voters();
     if let Some((_, sick)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
-        let why = format!("{}; {name} leaves after it", cluster.why_unhealthy(sick.id));
+        let why =
+            format!("{}; {name} is removed once it is healthy", cluster.why_unhealthy(sick.id));
         return Step::Wait(Waiting::VoterUnhealthy { member: cluster.name_of(sick.id), why });
     }
     if let Err(refusal) = moves::may_go(cluster, member.id) {
@@ -91,14 +92,16 @@ pub(super) fn dismiss(cluster: &Cluster<'_>) -> Step {
     Step::Act(Action::RemoveOther { id: member.id, name })
 }
 
-/// Whether those who stay when all members here leave are too few to have the only copies.
+/// Returns the reason for waiting if scaling to 0 would leave the data with fewer external voters than there are
+/// managed ones.
 pub(super) fn are_too_few(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.other_voters().count());
     let is_so = cluster.desired.size == 0 && others < ours;
     is_so.then_some(Waiting::OthersTooFew { others, ours })
 }
 
-/// Whether the others began anew, maybe without their volumes: a cluster that is started with the same flags has the same ID.
+/// Whether the external members were bootstrapped again, for example without their volumes. The cluster ID does not
+/// show this: the same flags give the same ID.
 pub(super) fn have_begun_anew(observed: &Observed, members: &[Member]) -> bool {
     let ours = observed.reports.values().flatten();
     let unknown = ours.filter(|it| members.iter().all(|member| member.id != it.member_id));
@@ -109,25 +112,25 @@ pub(super) fn have_begun_anew(observed: &Observed, members: &[Member]) -> bool {
     !observed.others.urls.is_empty() && ahead.next().is_some()
 }
 
-/// What keeps members from another minor release: members of the later one would keep those of the earlier one from coming
-/// back.
+/// Returns the condition that a version change waits for while external members run another minor release. Members on
+/// the later release would keep those on the earlier one from restarting.
 pub(super) fn hold_back_a_release(cluster: &Cluster<'_>) -> Option<String> {
     let wanted = cluster.desired.version;
     let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_of(it.id));
     let mut versions = reports.filter_map(|it| it.version.parse().ok());
     let differs =
         versions.any(|it| wanted.is_later_minor_than(it) || it.is_later_minor_than(wanted));
-    differs.then(|| format!("{} have left, which somebody else runs", names(cluster)))
+    differs.then(|| format!("the external members ({}) have been removed", names(cluster)))
 }
 
-/// How one of them that does not answer can be taken out.
+/// Returns advice on how to remove an unresponsive external member.
 pub(super) fn way_out(cluster: &Cluster<'_>, id: u64) -> Option<String> {
     let member = cluster.others.iter().find(|it| it.id == id)?;
     let word = word_for(cluster, &[member]);
-    Some(format!("somebody else runs it; if it never comes back, have it leave: {word}"))
+    Some(format!("it is an external member; if it is permanently gone, remove it: {word}"))
 }
 
-/// What is told of them when nothing else is.
+/// Reports the external members and how to remove them, unless a removal is already approved.
 pub(super) fn tell(cluster: &Cluster<'_>) -> Step {
     let named = &cluster.observed.others.dismissed;
     if cluster.others.is_empty() || cluster.others.iter().any(|it| named.contains(&it.id)) {
@@ -148,20 +151,22 @@ fn names(cluster: &Cluster<'_>) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// What is said instead of a way to begin anew from a member here, while those who were there before may serve without
-/// it: beginning anew would end them as soon as both sides meet again.
+/// Returns the advice that replaces a quorum recovery while the external members of a joined cluster may still be
+/// serving. A recovery would shut them down once the two sides reconnect.
 pub(super) fn may_serve_elsewhere(identity: &Identity, observed: &Observed) -> Option<Advice> {
     let (names, approval) =
         removal_of_voters(identity, observed).filter(|_| observed.status.guest)?;
     let word = approval.command(identity);
     let message = format!(
-        "{names} were there before, and serve without the members here: have both sides reach each other again. Only if those never start again, say so first: {word}"
+        "the external members ({names}) may be serving without this operator's members: restore \
+         the network connection between them. Only if they will never start again, confirm that \
+         first: {word}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }
 
-/// The names of the external voters in the status and the annotation that removes them, unless it names them all already.
-/// The new value replaces the current one, so it repeats the members that are named there.
+/// Returns the names of the external voters in the status and the annotation that removes them, unless it already names
+/// them all. The new value replaces the current one, so it repeats the members named there.
 pub(super) fn removal_of_voters(
     identity: &Identity,
     observed: &Observed,
@@ -173,8 +178,8 @@ pub(super) fn removal_of_voters(
     (!names.is_empty()).then(|| (names.join(", "), approval))
 }
 
-/// etcd adds no member while a voter is down, and only the user can repair or remove an external one. A voter that only the
-/// operator fails to reach does not block anything.
+/// Returns the reason for waiting if an external voter is down: etcd then rejects new members, and only the user can
+/// repair or remove it. A voter that only the operator cannot reach blocks nothing.
 pub(super) fn blocking_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     let is_down =
@@ -182,6 +187,6 @@ pub(super) fn blocking_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let mut voters = cluster.other_voters().map(|it| it.id);
     let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
     let (why, way_out) = (cluster.why_unhealthy(id), way_out(cluster, id)?);
-    let why = format!("{why}; etcd adds no member meanwhile; {way_out}");
+    let why = format!("{why}; etcd rejects new members until it is back; {way_out}");
     Some(Waiting::VoterUnhealthy { member: cluster.name_of(id), why })
 }

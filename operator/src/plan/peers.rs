@@ -1,24 +1,22 @@
-//! How members reach each other: over TLS, or without it.
+//! Switches the peer URLs of running members to or from TLS. The rollout sets up the listeners.
 //!
-//! Owns: the change of their peer URLs while they run.
-//! Always holds: a URL changes only when its listener exists, and nobody joins meanwhile: whoever joins has to know
-//! one list of URLs. etcd takes a new URL at once and keeps the connections that there are (`UpdatePeer` in its
-//! `rafthttp`), so a change costs nobody a message.
-//! Deliberately does not know: how listeners come about; that is the rollout's.
+//! Invariants: a URL changes only once its listener exists. No member joins meanwhile, because a new member needs a
+//! consistent list of URLs. etcd applies a new URL immediately and keeps existing connections (`UpdatePeer` in its
+//! `rafthttp`), so no messages are lost.
 
 use super::{Action, Cluster, Step, Waiting};
 use crate::{desired::Listeners, etcd::Member};
 
-/// Changes one URL, the leader's last.
+/// Updates the next member's peer URL, the leader's last.
 pub(super) fn switch(cluster: &Cluster<'_>) -> Step {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.others.is_empty() {
-        // They know one way only.
+        // External members cannot follow a change of scheme.
         return Step::Settled;
     }
     let leader = observed.leader();
     let next = pending(cluster).min_by_key(|(_, it)| Some(it.id) == leader);
-    // Before 3.5.31 and 3.6.12, etcd makes a learner a voter when it gets another URL.
+    // Before 3.5.31 and 3.6.12, updating a learner's peer URL turns it into a voter.
     let Some((ordinal, member)) = next.filter(|_| cluster.learners().next().is_none()) else {
         return Step::Settled;
     };
@@ -35,7 +33,8 @@ pub(super) fn switch(cluster: &Cluster<'_>) -> Step {
     Step::Act(Action::UpdatePeerUrl { ordinal, id: member.id, secure: desired.tls.is_some() })
 }
 
-/// Between two rounds of restarts all pods are as their template says, and members not yet as the spec does.
+/// Reports a rollout in progress while peer URLs still differ from the spec. Between the two rounds of restarts, all
+/// pods already match their template.
 pub(super) fn wait(cluster: &Cluster<'_>) -> Step {
     let Some((next, _)) = pending(cluster).next().filter(|_| cluster.others.is_empty()) else {
         return Step::Settled;
@@ -47,11 +46,11 @@ pub(super) fn wait(cluster: &Cluster<'_>) -> Step {
         total,
         next: cluster.desired.identity.member(next),
         asked: false,
-        why: "all members run, and reach each other in the new way".to_owned(),
+        why: "all members are running and their peer URLs are updated".to_owned(),
     })
 }
 
-/// Members that the others reach in another way than is wanted.
+/// Returns the members whose peer URL scheme differs from the desired one.
 fn pending<'a>(cluster: &'a Cluster<'_>) -> impl Iterator<Item = (u32, &'a Member)> {
     let secure = cluster.desired.tls.is_some();
     let members = cluster.members.iter().map(|(ordinal, it)| (*ordinal, *it));

@@ -9,14 +9,14 @@ use crate::{
 /// An annotation that the user can set to approve a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Approval {
-    /// Its key.
+    /// The annotation key.
     pub annotation: &'static str,
-    /// Its value.
+    /// The annotation value.
     pub value: String,
 }
 
 impl Approval {
-    /// The command that sets it, in backticks.
+    /// Returns the `kubectl annotate` command that sets the annotation, in backticks.
     pub(super) fn command(&self, identity: &Identity) -> String {
         let (Self { annotation, value }, Identity { name, namespace, .. }) = (self, identity);
         format!(

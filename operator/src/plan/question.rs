@@ -1,8 +1,6 @@
-//! What has to be asked right before a step: caches lag, and some steps cannot be taken back.
+//! Preconditions that the executor confirms right before a step, because caches lag and some steps cannot be undone.
 //!
-//! Owns: which step needs which answers, in the order in which they are asked.
-//! Always holds: whoever carries a plan out asks what stands here, no more and no less.
-//! Deliberately does not know: how anything is asked.
+//! Invariants: the executor checks exactly the preconditions listed here, in this order.
 
 use std::fmt;
 
@@ -12,28 +10,28 @@ use crate::{
     validate::Desired,
 };
 
-/// A question. The step is taken only if the answer is yes.
+/// A condition that must still hold immediately before a step is executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// Is the size still too large for the member of this ID, and does the data of the others outlive it?
+    /// The desired size still requires removing the member with this ID, and the other members keep their PVCs.
     IsTooMany(u64),
-    /// Is what shows that the data of this member is lost as it was?
+    /// The evidence that the member with this ordinal has lost its data is unchanged.
     IsLost(u32, Damage),
-    /// Does the user still want this member to leave, and do all others still see a leader?
+    /// The user still approves removing the external member with this ID, and all other members have a leader.
     IsDismissed(u64),
-    /// Do all members but this one still see a leader?
+    /// All members except the one with this ordinal still have a leader.
     OthersAnswer(u32),
-    /// Does the data of this member outlive its pod?
+    /// The PVC of the member with this ordinal is not being deleted.
     KeepsVolume(u32),
-    /// Does this member still lack a usable PVC: it has none, or the one that was observed still has no volume?
+    /// The member with this ordinal still lacks a usable PVC: it has none, or the observed one has no volume.
     LacksClaim(u32),
-    /// Does this node take new pods?
+    /// The named node accepts new pods.
     IsOpen(String),
-    /// Would Kubernetes make another pod for this member?
+    /// Kubernetes would admit a new pod for the member with this ordinal.
     MayBeMade(u32),
-    /// Does the data of all members outlive their pods?
+    /// No member's PVC is being deleted, so stopping all pods loses no data.
     MayStop,
-    /// Does the user still want another backup in place of this very cluster?
+    /// The user still requests an in-place restore of this cluster.
     MakesRoom,
 }
 
@@ -41,25 +39,25 @@ impl fmt::Display for Question {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::IsTooMany(_) => {
-                f.write_str("the size is the same and the others keep their volumes")
+                f.write_str("spec.size is unchanged and the other members keep their volumes")
             }
-            Self::IsLost(..) => f.write_str("its data is still seen to be lost"),
+            Self::IsLost(..) => f.write_str("the member's data is still lost"),
             Self::IsDismissed(_) => {
-                f.write_str("it is still to leave, and the others still answer")
+                f.write_str("the removal is still approved and the other members still answer")
             }
-            Self::OthersAnswer(_) => f.write_str("the others still answer"),
-            Self::KeepsVolume(_) => f.write_str("its volume stays"),
-            Self::LacksClaim(_) => f.write_str("it has no new volume claim"),
-            Self::IsOpen(node) => write!(f, "node {node} is open to new pods"),
-            Self::MayBeMade(_) => f.write_str("Kubernetes would take its new pod"),
+            Self::OthersAnswer(_) => f.write_str("the other members still answer"),
+            Self::KeepsVolume(_) => f.write_str("the member's PVC is not being deleted"),
+            Self::LacksClaim(_) => f.write_str("the member has no new PVC"),
+            Self::IsOpen(node) => write!(f, "node {node} accepts new pods"),
+            Self::MayBeMade(_) => f.write_str("Kubernetes would admit the member's new pod"),
             Self::MayStop => f.write_str("all members keep their volumes"),
-            Self::MakesRoom => f.write_str("the backup is still wanted in place of this cluster"),
+            Self::MakesRoom => f.write_str("the in-place restore is still requested"),
         }
     }
 }
 
 impl Plan {
-    /// What is asked before pods are stopped, all at once.
+    /// Returns the precondition for stopping all pods at once, if the plan does that.
     #[must_use]
     pub fn asked_before_a_stop(&self, desired: &Desired, observed: &Observed) -> Option<Question> {
         let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
@@ -72,7 +70,7 @@ impl Plan {
 }
 
 impl Action {
-    /// What is asked before it is done.
+    /// Returns the preconditions to confirm before this action is executed.
     #[must_use]
     pub fn asked_before(&self, observed: &Observed) -> Vec<Question> {
         let all = match self {
@@ -94,7 +92,8 @@ impl Action {
     }
 }
 
-/// A member that serves without a usable PVC gets a replacement, but the PVC cache may only be lagging.
+/// Returns the preconditions for adding a learner. A member that serves without a usable PVC gets a replacement, but
+/// the PVC cache may only be lagging.
 fn before_adding(observed: &Observed) -> Vec<Option<Question>> {
     let serving = observed.pods.keys().filter(|ordinal| observed.answer_of(**ordinal).is_some());
     let question = |ordinal: &u32| {
@@ -104,7 +103,8 @@ fn before_adding(observed: &Observed) -> Vec<Option<Question>> {
     serving.map(question).collect()
 }
 
-/// A pod that does not run has nothing to lose, and a recovery goes on wherever it can.
+/// Returns the preconditions for a restart. The node is not checked if the pod is already down, or during a quorum
+/// recovery.
 fn before_restart(ordinal: u32, why: Restart, observed: &Observed) -> Vec<Option<Question>> {
     let (pod, is_outdated) = (observed.pods.get(&ordinal), why.can_wait());
     let is_needed = matches!(why, Restart::ForceNewCluster | Restart::RecoveryOver);

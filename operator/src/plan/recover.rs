@@ -1,23 +1,16 @@
-//! Quorum lost for good, and the way back that only the user may open.
+//! Recovers from permanent quorum loss by restarting one survivor with `force-new-cluster`, on the user's approval.
 //!
-//! Owns: what is lost and what survives, whether the user's word counts, and the stages of a start
-//! from one survivor.
-//! Always holds: without the word nothing is done. A word names the cluster and the number of the
-//! approval, so it counts once and nowhere else; one that comes when a majority answers again, or for
-//! an earlier outage, is used up by that. `force-new-cluster` is strictly one-shot: left on
-//! for a later start it would throw good members out. The member that started with it carries that
-//! in its name, so etcd's own membership tells whether the process that runs was started without
-//! it; nothing is grown before it was.
-//! Deliberately does not know: growth. Once one member runs alone it is grown like any other
-//! cluster. The volumes of the others may hold what it lacks, so they are set aside before.
+//! Invariants: nothing happens without a valid approval (see `approval.rs`). `force-new-cluster` is used exactly once,
+//! because a later start with it would remove healthy members. The survivor's member name marks a start with the flag,
+//! so etcd's member list shows whether the running process has it, and no member is added until it does not. The other
+//! members' volumes are retained first: they may hold writes that the survivor lacks.
 //!
-//! Stages, each told from what can be observed:
-//! 1. no majority, a survivor, the right word: the configuration is that of the survivor alone,
-//!    with `force-new-cluster`;
-//! 2. that configuration is there and the survivor does not lead: its pod is restarted;
-//! 3. the survivor is alone in the membership, under the name of the recovery: the recovery is
-//!    counted in the status, then the configuration loses the flag and the pod is restarted;
-//! 4. the survivor is alone, under its own name: growth.
+//! Each stage is derived from the observed state:
+//! 1. No quorum, a survivor and a valid approval: the configuration lists only the survivor, with `force-new-cluster`.
+//! 2. That configuration exists and the survivor is not the leader: its pod is restarted.
+//! 3. The survivor is the only member, under its recovery name: the status counts the recovery, then the flag is
+//!    removed and the pod is restarted.
+//! 4. The survivor is the only member, under its normal name: the cluster scales up as usual.
 
 use std::collections::BTreeMap;
 
@@ -39,18 +32,17 @@ use crate::{
     validate::Desired,
 };
 
-/// A member that starts alone leads within two seconds. One that has run this long without a leader
-/// was started without the flag.
+/// A survivor that has run this long without a leader was started without `force-new-cluster`. With the flag, it leads
+/// within two seconds.
 const LEADS_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 
-/// One that starts alone serves once it leads. One that has run this long without serving was given
-/// its configuration before the flag was in it.
+/// A survivor that has run this long without serving read its configuration before `force-new-cluster` was added.
 const SERVES_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
-/// A process publishes its name as soon as it leads.
+/// Time for a restarted survivor to publish its member name, which it does as soon as it leads.
 const NAMED_WITHIN: SignedDuration = SignedDuration::from_secs(5);
 
-/// What to do while nobody answers for a majority of a cluster that had one.
+/// Plans for a bootstrapped cluster that has no quorum: starts an approved recovery, or waits and gives advice.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
     if let Some(plan) = under_way(desired, observed, now) {
@@ -90,7 +82,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
     Plan {
         approvals: if has_advice || loss.for_good() { approvals } else { Vec::new() },
         protected_voters: u32::try_from(config.len()).unwrap_or(u32::MAX),
-        // Back from size 0, or the StatefulSet was deleted: as many pods as have a configuration.
+        // After size 0 or a deleted StatefulSet, start a pod for every configuration file.
         replicas: Some(replicas.max(pods)),
         waiting: Some(if loss.for_good() {
             Waiting::QuorumLost { loss, advice }
@@ -106,7 +98,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
     }
 }
 
-/// Stage 2 of a recovery that has begun. None if there is none, or if it has failed and its approval is used up.
+/// Plans stage 2 of a recovery in progress. `None` if there is none, or if it has failed and its approval is used up.
 fn under_way(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let (ordinal, id) = begun(desired, observed)?;
     if has_lost_its_survivor(desired, observed, now) {
@@ -138,7 +130,7 @@ pub(super) fn has_lost_its_survivor(
     begun(desired, observed).is_some_and(is_lost)
 }
 
-/// Stage 1: nobody but the survivor may start, and that one alone.
+/// Stage 1: configures only the survivor, with `force-new-cluster`.
 fn start_alone(
     desired: &Desired,
     observed: &Observed,
@@ -163,13 +155,13 @@ fn start_alone(
     }
 }
 
-/// The pod that the forced file was written in place of, if it was noted down.
+/// Returns the UID of the survivor's pod from before `force-new-cluster` was configured, if the file records it.
 fn earlier_pod(observed: &Observed) -> Option<&str> {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
     files.find_map(|file| member_config::earlier_pod(file))
 }
 
-/// Stage 2: the survivor runs from before.
+/// Stage 2: restarts the survivor if its process was started without `force-new-cluster`.
 fn restart_to_force(
     observed: &Observed,
     ordinal: u32,
@@ -181,7 +173,7 @@ fn restart_to_force(
     let ran = pod.started.map(|started| now.duration_since(started));
     let is_old = match (observed.report_of(id), ran) {
         (Some(report), Some(ran)) => report.leader.is_none() && ran >= LEADS_WITHIN,
-        // It would serve if it had read the file; a large log may take a while to be read.
+        // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
             earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVES_WITHIN)
         }
@@ -196,8 +188,8 @@ fn restart_to_force(
     })
 }
 
-/// Who still runs from before the recovery would be a majority again if the survivor were away when it comes back, and
-/// what clients write to that is lost. A pod that is made now finds no configuration until its member is added anew.
+/// Restarts a pod that still runs a member from before the recovery. Such members could regain a majority of the old
+/// cluster and accept writes that would be lost. The new pod has no configuration until its member is added again.
 fn dismiss(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, pod) = pods.find(|(ordinal, pod)| {
@@ -212,7 +204,7 @@ fn dismiss(observed: &Observed, survivor: u32) -> Option<Action> {
     })
 }
 
-/// Stage 3, first half: the recovery is counted before its traces go, so that its word counts once.
+/// Stage 3, first half: waits until the status counts the recovery, so that the approval cannot be used twice.
 pub(super) fn uncounted(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ordinal, _, recovery) = recovering(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
@@ -222,7 +214,7 @@ pub(super) fn uncounted(cluster: &Cluster<'_>) -> Option<Waiting> {
     })
 }
 
-/// The member that was started with the flag, its ID, and in which recovery.
+/// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
 fn recovering(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     cluster.members.iter().find_map(|(ordinal, member)| {
         let recovery = cluster.desired.identity.recovery_of_name(&member.name)?;
@@ -230,7 +222,7 @@ fn recovering(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     })
 }
 
-/// Stage 3, second half: whoever was started with the flag is started once more without it.
+/// Stage 3, second half: restarts the survivor without `force-new-cluster`.
 pub(super) fn finish(cluster: &Cluster<'_>, now: Timestamp) -> Step {
     let Some((ordinal, id, _)) = recovering(cluster) else {
         return Step::Settled;
@@ -247,7 +239,7 @@ pub(super) fn finish(cluster: &Cluster<'_>, now: Timestamp) -> Step {
             Step::Wait(Waiting::Recovering { member, trouble: None })
         };
     }
-    // It is alone, unless somebody has added a member by hand.
+    // The survivor is the only member, unless one was added manually.
     if let Err(refusal) = cluster.gate.restart(id) {
         let step = format!("restart {member} without force-new-cluster");
         return Step::Wait(Waiting::QuorumAtRisk { step, refusal });
@@ -278,17 +270,17 @@ pub(super) fn refresh_forced_file(desired: &Desired, observed: &Observed) -> Opt
     })
 }
 
-/// What only the others knew is lost to the cluster, and not to the user: before the survivor begins anew,
-/// the volumes on which they answered last are made to stay.
+/// Retains the next volume of a member other than the survivor, so that the user can still retrieve writes that the
+/// survivor lacks.
 pub(super) fn set_aside(desired: &Desired, observed: &Observed, survivor: u32) -> Option<Action> {
-    // Where a cache was behind, the status does not say which claim a member had: it may be this one.
+    // After a stale cache, the status may not record the member's PVC. Assume that it is this one.
     let holds_data = |ordinal: u32, claim: &ClaimView| {
         let name = desired.identity.member(ordinal);
         let mut members = observed.status.members.iter();
         members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
     };
     let others = observed.claims.iter().filter(|(it, _)| **it != survivor);
-    // Nothing is on one that has never found a volume.
+    // An unbound PVC holds no data.
     let mut undecided = others.filter(|(_, it)| it.kept.is_none() && !it.terminating && it.bound);
     let found = undecided.find(|(ordinal, claim)| holds_data(**ordinal, claim));
     let found = found.map(|(ordinal, claim)| keep(*ordinal, claim));
@@ -308,8 +300,8 @@ pub(super) fn keep_deleted(
     Some(keep(*ordinal, claim))
 }
 
-/// The same after a recovery of the first release, which set nothing aside, for as long as it has deleted
-/// nothing.
+/// Retains the volumes left by a recovery under the first operator release, which retained none, unless they are
+/// already being deleted.
 pub(super) fn keep_leftovers(cluster: &Cluster<'_>) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
@@ -331,7 +323,7 @@ pub(super) fn keep(ordinal: u32, claim: &ClaimView) -> Action {
     }
 }
 
-/// The member whose file has the flag, for a recovery that is not over.
+/// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
 fn begun(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
     let identity = &desired.identity;
     observed.config.as_ref()?.iter().find_map(|(name, file)| {
@@ -342,10 +334,8 @@ fn begun(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
     })
 }
 
-/// The files as they are, except that nobody is told any more to begin the cluster, and that settings are those
-/// that are wanted now: pods are made anew for them also while nobody answers. A file that was
-/// deleted or spoilt by hand, or belongs to a recovery that is over, is made anew from what the
-/// status recorded.
+/// Returns the current configuration files without bootstrap flags and with the desired settings, because pods are also
+/// recreated without quorum. A file that is missing, invalid or from a finished recovery is rebuilt from the status.
 fn files(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let mut files = observed.config.clone().unwrap_or_default();
     files.retain(|name, file| {
@@ -368,7 +358,7 @@ fn files(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     files
 }
 
-/// The files of the voters that the status has, with which they start as whom they were.
+/// Builds configuration files for the voters in the status, so that they restart with their recorded IDs.
 pub(super) fn recorded(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let voters = observed.status.members.iter().filter(|m| !m.learner);
     let files = voters.filter_map(|member| {

@@ -20,9 +20,10 @@ use crate::{
 
 const NEVER_SERVED: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
 
-/// The advice for a member that cannot be restarted.
-pub(super) const SAVE_FIRST: &str = "its PVC was deleted, and its data goes with its pod: do not delete the pod before you have saved the \
-    data with `etcdctl snapshot save` or, if that gets no answer, copied `member/snap/db` out of its data dir";
+/// Advice for a member that cannot be restarted because its PVC was deleted.
+pub(super) const SAVE_FIRST: &str = "its PVC was deleted, so deleting its pod deletes its data: do not delete the pod before \
+     you have saved the data with `etcdctl snapshot save` or, if that gets no answer, copied \
+     `member/snap/db` out of its data dir";
 
 /// A message, and the annotations that its commands set.
 #[derive(Default)]
@@ -31,7 +32,8 @@ pub(super) struct Advice {
     pub(super) approvals: Vec<Approval>,
 }
 
-/// `approval` is the value that would approve a quorum recovery now, if one may start.
+/// Returns the advice for a cluster without quorum. `approval` is the annotation value that would approve a recovery
+/// now, if one may start.
 pub(super) fn advice(
     desired: &Desired,
     observed: &Observed,
@@ -55,7 +57,7 @@ pub(super) fn advice(
     let Some(mut advice) = waiting else {
         return without_survivor(desired, observed, learner.as_ref(), now);
     };
-    // While the user has yet to give up on external members, the cluster cannot be stopped.
+    // The cluster cannot be stopped until the user confirms the loss of the external members.
     if let Some(learner) = learner.filter(|_| advice.approvals.is_empty()) {
         let steps = restore_learner(desired, observed, &learner);
         advice.message = format!("{}; {steps}", advice.message);
@@ -87,8 +89,8 @@ pub(super) fn for_doomed(
     after_removal(&desired.identity, observed, Advice { message, approvals: vec![restore] })
 }
 
-/// How to save the data of a member whose PVC was deleted. The command that deletes its pod is named only if another volume or a
-/// backup is left to continue with.
+/// Explains how to save the data of a member whose PVC was deleted. The command that deletes its pod is included only
+/// if another volume or a backup remains.
 pub(super) fn save_and_delete(desired: &Desired, observed: &Observed, ordinal: u32) -> String {
     let Identity { namespace, .. } = &desired.identity;
     let has_lasting_copy = |it: &u32| {
@@ -109,7 +111,7 @@ pub(super) fn save_and_delete(desired: &Desired, observed: &Observed, ordinal: u
     )
 }
 
-/// A restore does not start while external members vote, so the user has to give them up first.
+/// Prepends the step that removes the external voters, because a restore does not start while they exist.
 fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -> Advice {
     if let Some((names, removal)) = others::removal_of_voters(identity, observed) {
         let command = removal.command(identity);
@@ -185,7 +187,7 @@ fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) 
     revision.is_some() && learner.revision > revision.max(stored)
 }
 
-/// How to continue with a learner's copy. Its database file can be restored whether or not the learner serves clients.
+/// Explains how to restore a learner's database file, which works whether or not the learner serves clients.
 fn restore_learner(desired: &Desired, observed: &Observed, learner: &LearnerCopy) -> String {
     let identity @ Identity { name, namespace, .. } = &desired.identity;
     let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
@@ -215,7 +217,7 @@ fn without_survivor(
     let what = match (&restore, revision) {
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
-        (None, _) => "go back to an EtcdBackup".to_owned(),
+        (None, _) => "restore an EtcdBackup".to_owned(),
     };
     let command = restore.as_ref().unwrap_or(&any).command(&desired.identity);
     let fence = fence_others(&desired.identity, observed);
@@ -285,7 +287,7 @@ fn with_survivor(
     Advice { message, approvals: vec![recovery] }
 }
 
-/// What the store has of the current history, as far as the operator knows without reading it.
+/// Returns the revisions of the current history that the backup store is known to have, without reading the store.
 fn in_store(observed: &Observed) -> Copies {
     let (status, latest) =
         (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
@@ -300,13 +302,13 @@ fn in_store(observed: &Observed) -> Copies {
     }
 }
 
-/// Whether the end of the continuous backup is known, or there is none.
+/// Whether the last revision of the continuous backup is known, or there is no continuous backup.
 fn knows_log(observed: &Observed) -> bool {
     observed.logged_revision.is_some()
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }
 
-/// The request that restores the latest state, if the cluster has a backup.
+/// Returns the `restore` annotation that restores the latest state, if the cluster has a backup.
 fn restore(observed: &Observed, now: Timestamp) -> Option<Approval> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
@@ -314,12 +316,13 @@ fn restore(observed: &Observed, now: Timestamp) -> Option<Approval> {
     Some(request(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
 }
 
-/// The request names this outage, so that a user who runs it late does not roll back a cluster that serves again.
+/// Returns a `restore` annotation limited to this outage, so that applying it late does not roll back a cluster that
+/// serves again.
 fn request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
     request_at(target, observed, outage_start(observed).unwrap_or(now))
 }
 
-/// The request for an outage that had begun by this time.
+/// Returns a `restore` annotation limited to the outage that had begun by the time `outage`.
 pub(super) fn request_at(target: &str, observed: &Observed, outage: Timestamp) -> Approval {
     let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
     let outage = outage.strftime("%Y%m%dT%H%M%SZ");
@@ -340,7 +343,8 @@ fn warnings(desired: &Desired, observed: &Observed) -> String {
     mismatch.into_iter().chain(stop).collect()
 }
 
-/// External members could form a majority of their own beside the recovered cluster.
+/// Returns a warning to stop the external members first. They could form their own majority beside the recovered
+/// cluster.
 fn fence_others(identity: &Identity, observed: &Observed) -> String {
     let names: Vec<&str> = observed.recorded_others(identity).map(|it| it.name.as_str()).collect();
     if names.is_empty() {
