@@ -1,8 +1,7 @@
-//! Calls to one etcd member, each with its own deadline, each refusal understood.
+//! Client for a single etcd member, with per-call timeouts and classified errors.
 //!
-//! Owns: the connection to a member, and the deadline of every call.
-//! Always holds: no call outlives its deadline. etcd's own limits are no help: a `MemberRemove`
-//! without quorum never returns.
+//! Invariants: every call has a client-side timeout. etcd's own limits are not enough: `MemberRemove` without quorum
+//! never returns.
 
 mod access;
 mod failure;
@@ -19,57 +18,54 @@ pub use failure::{CallFailed, WANTS_LOGIN};
 
 use crate::version::EtcdVersion;
 
-/// For calls that a member answers from its own memory, and for what is done at once or not at all.
+/// Timeout for calls that a member answers locally, or that either complete immediately or not at all.
 pub const LOCAL_DEADLINE: Duration = Duration::from_millis(1500);
-/// For calls that need a majority. Longer than an election takes, shorter than a user's patience.
+/// Timeout for calls that need quorum. Longer than a leader election.
 pub const QUORUM_DEADLINE: Duration = Duration::from_secs(3);
 
-/// For a hash of all keys, which etcd reads for it: gigabytes, at worst.
+/// Timeout for `HashKV` and physical compaction, which may read gigabytes.
 pub const HASH_DEADLINE: Duration = Duration::from_secs(300);
 
-/// For writing a database anew. etcd goes on with it when its caller has left.
+/// Timeout for defragmentation. etcd continues defragmenting after the caller disconnects.
 pub const DEFRAGMENT_DEADLINE: Duration = Duration::from_secs(300);
 
-/// etcd's hash of all keys at a revision (`HashKV`). Members, and clusters restored from one another, have the
-/// same at one revision if their history was compacted up to the same one.
+/// Result of etcd's `HashKV`. Hashes at the same revision are comparable, between members or with a restored cluster,
+/// only if the compact revisions are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hash {
-    /// The revision.
+    /// The revision at which the keys were hashed.
     pub revision: i64,
-    /// Up to where history is compacted; -1 for not at all.
+    /// The revision up to which history is compacted, or -1 if it was never compacted.
     pub compact_revision: i64,
-    /// The hash.
     pub hash: u32,
 }
 
-/// What a member says of itself.
+/// A member's response to etcd's `Status` call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberReport {
-    /// Its ID.
     pub member_id: u64,
-    /// The cluster it believes to be part of.
+    /// ID of the cluster that the member believes it belongs to.
     pub cluster_id: u64,
-    /// The leader it knows, if any.
+    /// ID of the leader, if the member knows one.
     pub leader: Option<u64>,
-    /// Raft term of the last entry that it has applied.
+    /// Raft term of the last entry that the member applied.
     pub term: u64,
-    /// Last index in its log.
+    /// The member's Raft index (`raftIndex` in the status response).
     pub raft_index: u64,
-    /// Last index that it applied.
+    /// Last Raft index that the member applied.
     pub applied_index: u64,
-    /// Whether it is a learner.
     pub learner: bool,
-    /// Version it runs.
+    /// The etcd version that the member runs.
     pub version: String,
-    /// Size of its database, in bytes.
+    /// Database size in bytes.
     pub db_size: i64,
-    /// Alarms and errors that it reports of itself.
+    /// Alarms and errors listed in the status response.
     pub errors: Vec<String>,
 }
 
 impl MemberReport {
-    /// Whether a CORRUPT alarm of etcd 3.6 or later names this member. That is no proof that its data is wrong: see
-    /// [`Self::has_corrupt_alarm_of_unknown`].
+    /// Whether this member runs etcd 3.6 or later and is named in a CORRUPT alarm. This does not prove that its data is
+    /// corrupt: see [`Self::has_any_corrupt_alarm`].
     #[must_use]
     pub fn has_corrupt_alarm(&self) -> bool {
         let is_recent =
@@ -77,31 +73,32 @@ impl MemberReport {
         is_recent && self.corrupt_members().any(|id| id == self.member_id)
     }
 
-    /// Every member that found its data to differ from the others', also one that has left since.
+    /// Returns the IDs of the members named in CORRUPT alarms, including members that have since been removed.
     pub fn corrupt_members(&self) -> impl Iterator<Item = u64> + '_ {
         self.corrupt_alarms().filter(|id| *id != 0)
     }
 
-    /// Whether members' data differ and etcd cannot tell whose is wrong.
+    /// Whether there is a CORRUPT alarm for member ID 0, which means that etcd found a mismatch but could not identify
+    /// the corrupt member.
     #[must_use]
     pub fn has_corrupt_alarm_of_nobody(&self) -> bool {
         self.corrupt_alarms().any(|id| id == 0)
     }
 
-    /// Whether there is any CORRUPT alarm. It never tells whose data is wrong: if the leader is corrupt, etcd's periodic check
-    /// names a healthy follower (`PeriodicCheck` in its `corrupt.go`).
+    /// Whether there is any CORRUPT alarm. The alarm does not reliably identify the corrupt member: if the leader is
+    /// corrupt, etcd's periodic check names a healthy follower (`PeriodicCheck` in `corrupt.go`).
     #[must_use]
     pub fn has_corrupt_alarm_of_unknown(&self) -> bool {
         self.corrupt_alarms().next().is_some()
     }
 
-    /// Whom such alarms name, nobody included.
+    /// Returns the member ID of each CORRUPT alarm, including 0 for an alarm that names no member.
     pub fn corrupt_alarms(&self) -> impl Iterator<Item = u64> + '_ {
         self.alarms_of("alarm:CORRUPT")
     }
 
-    /// IDs of the members with an alarm. Every member reports the alarms of all, each as `memberID:<decimal> alarm:<KIND>`, with
-    /// spaces that differ between releases. etcd leaves out an ID of 0, which stands for no member.
+    /// Returns the IDs of the members with this alarm. Every member reports all alarms as `memberID:<decimal>
+    /// alarm:<KIND>`, with whitespace that varies by release. etcd omits an ID of 0, which means no member.
     fn alarms_of(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
         self.alarms().filter_map(move |told| {
             let member = told.strip_suffix(alarm)?;
@@ -112,59 +109,56 @@ impl MemberReport {
         })
     }
 
-    /// Whether a member has run out of the space that it may use. Writes are refused until the
-    /// database has been compacted and defragmented and the alarm disarmed.
+    /// Whether any member has a NOSPACE alarm. etcd rejects writes until the database is compacted and defragmented and
+    /// the alarm is disarmed.
     #[must_use]
     pub fn has_space_alarm(&self) -> bool {
         self.full_members().next().is_some()
     }
 
-    /// Every member that has such an alarm.
+    /// Returns the IDs of the members with a NOSPACE alarm.
     pub fn full_members(&self) -> impl Iterator<Item = u64> + '_ {
         self.alarms_of("alarm:NOSPACE")
     }
 
-    /// What it reports, without blanks.
+    /// Returns the reported alarms and errors with whitespace removed.
     fn alarms(&self) -> impl Iterator<Item = String> + '_ {
         let errors = self.errors.iter();
         errors.map(|error| error.split_whitespace().collect())
     }
 }
 
-/// What a member says of its database.
+/// The database fields of a member's `Status` response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Database {
     /// Bytes in use.
     pub in_use: i64,
-    /// The release whose format it has. No release before 3.6 tells.
+    /// The storage version of the database. Not reported before etcd 3.6.
     pub format: Option<EtcdVersion>,
-    /// The release that the cluster prepares to go back to.
+    /// The downgrade target version, if a downgrade is enabled.
     pub back_to: Option<EtcdVersion>,
-    /// The largest size that it may have, in bytes. No release before 3.6 tells: then it is 0.
+    /// The backend quota in bytes, or 0 before etcd 3.6, which does not report it.
     pub quota: i64,
-    /// The revision of its key-value store.
+    /// The current revision of the member's key-value store.
     pub revision: i64,
 }
 
-/// One entry of the membership.
+/// One entry of etcd's member list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its ID.
     pub id: u64,
-    /// Its name, as it was told or as it told itself.
+    /// The member's name, from the initial cluster configuration or as published by the member.
     pub name: String,
-    /// Where the others reach it.
     pub peer_urls: Vec<String>,
-    /// Where it serves clients; empty until it has started for the first time.
+    /// Client URLs. Empty until the member has started for the first time.
     pub client_urls: Vec<String>,
-    /// Whether it is a learner.
     pub learner: bool,
 }
 
 impl Member {
-    /// Whether the member has ever started. Having a name does not tell: the first members of a
-    /// cluster have one from the beginning. Having none does, of a voter: it was promoted, so it had
-    /// caught up, and its own word of where it serves was lost.
+    /// Whether the member has ever started. A name is no evidence, because initial members have one from the start. A
+    /// voter without a name has started: it caught up and was promoted, and only the publication of its attributes was
+    /// lost.
     #[must_use]
     pub fn started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())
@@ -178,13 +172,13 @@ pub struct MemberClient {
 }
 
 impl MemberClient {
-    /// Wraps a dialled connection.
+    /// Wraps an established connection.
     #[must_use]
     pub fn new(client: Client) -> Self {
         Self { client }
     }
 
-    /// What the member says of itself; needs no quorum.
+    /// Returns the member's status. Does not need quorum.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -192,7 +186,7 @@ impl MemberClient {
         self.status().await.map(|(report, _)| report)
     }
 
-    /// The same, and what it says of its database.
+    /// Returns the member's status and its database details. Does not need quorum.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -223,13 +217,12 @@ impl MemberClient {
         Ok((report, database))
     }
 
-    /// The membership, at least as new as the moment of the call.
+    /// Returns the member list with linearizable consistency.
     ///
-    /// The client library asks for the list without linearizability. A linearizable read on the
-    /// same member comes first: once that has answered, the member has applied all that was
-    /// committed when it was asked, membership changes included (Raft thesis, 6.4), and its own
-    /// list is as good. It takes as long as a message to the others and back; whoever waits longer
-    /// does not see meanwhile who has gone.
+    /// `etcd-client` requests the list without linearizability, so a linearizable read on the same member comes first.
+    /// Once that returns, the member has applied everything committed before the call, including membership changes
+    /// (Raft thesis, 6.4). The read takes one round trip to the peers; a longer timeout would only delay noticing
+    /// failed members.
     ///
     /// # Errors
     /// See [`CallFailed`]. An error means that the membership is unknown, never that it is empty.
@@ -238,7 +231,7 @@ impl MemberClient {
         self.own_list().await
     }
 
-    /// The members that this one knows of, which may be those of long ago.
+    /// Returns this member's local copy of the member list, which may be stale.
     pub(crate) async fn own_list(&self) -> Result<Vec<Member>, CallFailed> {
         let mut client = self.client.clone();
         let list = within(LOCAL_DEADLINE, client.member_list()).await?;
@@ -255,7 +248,7 @@ impl MemberClient {
             .collect())
     }
 
-    /// Completes once a majority has agreed on a read.
+    /// Performs a linearizable read to confirm that the member is in contact with a quorum.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -268,7 +261,7 @@ impl MemberClient {
         }
     }
 
-    /// The revision of everything that was acknowledged before the call.
+    /// Returns a revision that includes every write acknowledged before the call.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -279,18 +272,18 @@ impl MemberClient {
         Ok(read.header().map_or(0, etcd_client::ResponseHeader::revision))
     }
 
-    /// Hashes all keys as they were at a revision.
+    /// Hashes all keys at `revision`.
     ///
     /// # Errors
-    /// See [`CallFailed`]; [`CallFailed::Compacted`] where history does not go back so far.
+    /// See [`CallFailed`]; [`CallFailed::Compacted`] if the revision has been compacted.
     pub async fn hash(&self, revision: i64) -> Result<Hash, CallFailed> {
         let mut client = self.client.clone();
         let hashed = within(HASH_DEADLINE, client.hash_kv(revision)).await?;
         Ok(Hash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
     }
 
-    /// Has history end at a revision, and waits until what came before is gone. Where it has ended there already, nothing
-    /// happens.
+    /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if it is already
+    /// compacted.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -303,7 +296,7 @@ impl MemberClient {
         }
     }
 
-    /// Whether history has been compacted further than up to this revision.
+    /// Whether history has been compacted beyond `compact_revision`.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -320,7 +313,7 @@ impl MemberClient {
         }
     }
 
-    /// The seconds that a lease was granted; None where it has ended.
+    /// Returns the granted TTL of a lease in seconds, or `None` if the lease no longer exists.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -341,7 +334,7 @@ impl MemberClient {
         Ok(added.member().map_or(0, etcd_client::Member::id))
     }
 
-    /// Makes a learner a voter.
+    /// Promotes a learner to a voter.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -350,7 +343,7 @@ impl MemberClient {
         within(QUORUM_DEADLINE, client.member_promote(id)).await.map(drop)
     }
 
-    /// Has the others reach a member at this URL.
+    /// Sets a member's peer URL.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -368,7 +361,7 @@ impl MemberClient {
         within(QUORUM_DEADLINE, client.member_remove(id)).await.map(drop)
     }
 
-    /// Takes a member's CORRUPT alarm back.
+    /// Disarms a member's CORRUPT alarm.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -376,7 +369,7 @@ impl MemberClient {
         self.disarm(AlarmType::Corrupt, id).await
     }
 
-    /// Takes a member's NOSPACE alarm back.
+    /// Disarms a member's NOSPACE alarm.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -392,8 +385,7 @@ impl MemberClient {
         within(QUORUM_DEADLINE, call).await.map(drop)
     }
 
-    /// Writes the member's database anew, without what was freed in it. The member answers no reads and no
-    /// writes meanwhile.
+    /// Defragments the member's database. The member serves no reads or writes until it finishes.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -402,7 +394,7 @@ impl MemberClient {
         within(DEFRAGMENT_DEADLINE, client.defragment()).await.map(drop)
     }
 
-    /// Has every member write its database in the format of the minor release before.
+    /// Enables a downgrade: every member migrates its database to the storage format of the previous minor release.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -411,7 +403,7 @@ impl MemberClient {
         self.downgrade(DowngradeOptions::Enable(to)).await
     }
 
-    /// Takes that back.
+    /// Cancels an enabled downgrade.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -424,14 +416,14 @@ impl MemberClient {
         within(QUORUM_DEADLINE, client.downgrade(options)).await.map(drop)
     }
 
-    /// Hands leadership to another member; must be asked of the leader.
+    /// Transfers leadership to another member. Must be called on the leader.
     ///
     /// # Errors
     /// See [`CallFailed`].
     pub async fn move_leader(&self, to: u64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        // raft gives up a handover that is not done within an election timeout, a second (Raft
-        // thesis, 3.10); etcd would wait on, and nobody would look at the members meanwhile.
+        // Raft aborts a leadership transfer after one election timeout, 1 s (Raft thesis, 3.10). etcd would keep
+        // waiting, and the operator would not observe the members in the meantime.
         within(LOCAL_DEADLINE, client.move_leader(to)).await.map(drop)
     }
 }

@@ -1,12 +1,12 @@
-//! Doing what the plan says.
+//! Executes a plan: writes Kubernetes objects and changes etcd's membership. All decisions are made by the planner.
 //!
-//! Owns: every write to Kubernetes objects and every call that changes the membership.
-//! Always holds: a declared object is written only when it drifted. Before the first change of a reconcile
-//! the cluster is read again, live: what a cache that lags says is not what anybody wants any more.
-//! What a destructive step relies on is read again right before it. Every other change of an object
-//! is one of the revision that was seen: caches that are behind would have it made again as fast as
-//! the API server answers.
-//! Deliberately does not know: why; the plan leaves it no choices.
+//! Invariants:
+//! - A managed object is written only when it has drifted.
+//! - Before the first change of a reconcile, the EtcdCluster is checked against the API server, because the cache may
+//!   show an outdated spec.
+//! - The preconditions of a destructive step are rechecked immediately before it.
+//! - All other updates use the observed `resourceVersion` as a precondition. Otherwise a stale cache would repeat the
+//!   write in a hot loop.
 
 mod additions;
 mod compare;
@@ -50,37 +50,37 @@ fn refused(verb: &'static str, kind: &str, name: String, source: kube::Error) ->
     WriteFailed { verb, kind: kind.to_owned(), name, source }
 }
 
-/// Carries plans out.
+/// Executes the plan for one cluster during one reconcile.
 pub struct Executor<'a> {
-    /// The world.
+    /// The Kubernetes client, etcd dialer and clock.
     pub backend: &'a Backend,
     /// Open connections to members.
     pub connections: &'a Connections,
-    /// What is remembered of the cluster.
+    /// In-memory state that is kept between reconciles.
     pub memory: &'a Memory,
-    /// The cluster as this reconcile knows it.
+    /// The EtcdCluster as read for this reconcile.
     pub cluster: &'a EtcdCluster,
-    /// What is wanted.
+    /// The desired state, derived from the spec.
     pub desired: &'a Desired,
-    /// Whether the API server knows the cluster like that too, once it was asked.
+    /// Cached result of [`Executor::is_spec_current`].
     pub latest: &'a OnceCell<bool>,
-    /// Asked before each change of etcd; the client of Kubernetes asks by itself.
+    /// Checked before each change to etcd. The Kubernetes client checks the lease itself.
     pub(crate) lease: &'a LeaseGuard,
-    /// Image of the operator, for pods that work for a cluster; None while nobody has told it.
+    /// The operator's image, used for agent pods (backup, restore, log archiver). `None` if unknown.
     pub agent_image: Option<&'a str>,
-    /// When nodes pull it.
+    /// The `imagePullPolicy` of agent pods.
     pub agent_pull_policy: Option<&'a str>,
-    /// Environment variables of these pods.
+    /// Environment variables of agent pods.
     pub agent_variables: &'a BTreeMap<String, String>,
-    /// What was taken out of the pod template, since the cluster's spec does not say it.
+    /// Paths of the fields that were removed from the pod template because they are not in the cluster's spec.
     pub taken_out: OnceCell<Vec<String>>,
 }
 
 impl Executor<'_> {
-    /// Takes the plan's one action.
+    /// Executes the plan's action, if it has one.
     ///
     /// # Errors
-    /// [`WriteFailed`] when Kubernetes refuses; what etcd refuses is an [`Outcome`].
+    /// [`WriteFailed`] if a Kubernetes request fails. An etcd error is returned as an [`Outcome`].
     pub async fn act(&self, plan: &Plan, observed: &Observed) -> Result<Outcome, WriteFailed> {
         let Some(action) = plan.action.clone() else {
             return Ok(Outcome::Nothing);
@@ -181,20 +181,20 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Whether what this reconcile knows of the cluster is the latest word. Acting on an older one is what
-    /// Sieve calls time travel. Asked once per reconcile.
+    /// Whether this reconcile is working from the latest version of the EtcdCluster's spec. Acting on an older one is
+    /// what Sieve calls time travel. Checked once per reconcile.
     ///
     /// # Errors
-    /// When the API server does not tell.
+    /// If the EtcdCluster cannot be read from the API server.
     pub async fn is_latest(&self) -> Result<bool, WriteFailed> {
         let ask = || async {
-            // The API server has the last word, and may have given it already.
+            // Skip the read if a recent API server response already confirmed this version.
             Ok(self.memory.is_latest(self.cluster) || self.reads_the_same().await?)
         };
         self.latest.get_or_try_init(ask).await.copied()
     }
 
-    /// The same as of now.
+    /// Reads the EtcdCluster from the API server and returns whether its spec version matches this reconcile's.
     async fn reads_the_same(&self) -> Result<bool, WriteFailed> {
         let (clusters, name) = (self.objects::<EtcdCluster>(), &self.desired.identity.name);
         let live = clusters.get_opt(name).await;
@@ -203,8 +203,8 @@ impl Executor<'_> {
         Ok(live.is_some_and(|live| SpecVersion::of(&live) == SpecVersion::of(self.cluster)))
     }
 
-    /// The leader, since it answers without forwarding; else any other voter. What a member does to itself, only
-    /// that one can be asked for.
+    /// Connects to the voter that should receive `action`, preferring the leader because it need not forward the
+    /// request. Defragmentation goes to the target member; a removal never does.
     async fn member_to_ask(
         &self,
         action: &Action,
@@ -215,7 +215,7 @@ impl Executor<'_> {
             Action::Defragment { id, .. } => member == *id,
             _ => true,
         };
-        let mut last = "no voter answers".to_owned();
+        let mut last = "no voter is responding".to_owned();
         let voters = observed.voters_to_ask().into_iter();
         for (door, _) in voters.filter(|(_, report)| may_ask(report.member_id)) {
             match self.connections.through(self.backend.etcd.as_ref(), door).await {
@@ -226,7 +226,7 @@ impl Executor<'_> {
         Err(NotNow::NobodyToAsk(last))
     }
 
-    /// Objects of a kind in the namespace of the cluster.
+    /// Returns the API for objects of kind `K` in the cluster's namespace.
     pub(crate) fn objects<K>(&self) -> Api<K>
     where
         K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,

@@ -1,8 +1,7 @@
-//! `operator explain`: what the planner sees of one cluster, what it would do next, and why not more.
+//! `operator explain`: shows the observed state of one cluster, the operator's next steps, and what it is waiting for.
 //!
-//! Owns: the words for it; see [`explain`] for the look.
-//! Always holds: it is the controller's own observing and planning; nothing is written. What could
-//! not be seen is called unknown.
+//! Invariants: [`explain`] uses the controller's own observation and planning code and writes nothing. Anything that
+//! could not be observed is reported as unknown.
 
 mod certificates;
 mod look;
@@ -25,115 +24,112 @@ use crate::{
 pub use certificates::TlsSeen;
 pub use look::explain;
 
-/// Why nothing can be explained.
+/// Error returned by [`explain`].
 #[derive(Debug, thiserror::Error)]
 pub enum ExplainFailed {
-    /// There is none.
-    #[error("there is no EtcdCluster {name} in namespace {namespace}; -n names another one")]
-    NoSuchCluster {
-        /// Where it was looked for.
-        namespace: String,
-        /// What was looked for.
-        name: String,
-    },
-    /// Kubernetes did not answer.
+    /// The EtcdCluster does not exist.
+    #[error(
+        "there is no EtcdCluster {name} in namespace {namespace}; use -n to select another \
+         namespace"
+    )]
+    NoSuchCluster { namespace: String, name: String },
+    /// A Kubernetes API request failed.
     #[error("failed to read {what}")]
     Kubernetes {
-        /// What was to be read.
+        /// Description of the object that could not be read.
         what: String,
-        /// Why it was not.
         source: kube::Error,
     },
-    /// The planner never sees this cluster.
-    #[error("the operator leaves the cluster alone: {0}")]
+    /// The spec is invalid, so the operator does not plan for this cluster.
+    #[error("the operator does not reconcile this cluster: {0}")]
     Invalid(#[from] Invalid),
-    /// Something else was not told.
+    /// Observing the cluster failed for another reason.
     #[error(transparent)]
     Look(ReconcileFailed),
-    /// Another operator looks after it.
-    #[error("the operator leaves the cluster alone: {0}")]
+    /// Another operator manages the cluster.
+    #[error("the operator does not reconcile this cluster: {0}")]
     OtherOperator(String),
 }
 
-/// What the planner sees and decides.
+/// The observed state of a cluster and the planner's decision for it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
-    /// `namespace/name`.
+    /// The cluster's `namespace/name`.
     pub cluster: String,
-    /// Members that the user wants.
+    /// The desired number of members.
     pub size: u32,
-    /// The version that the user wants.
+    /// The desired etcd version.
     pub version: String,
-    /// The phase in the status.
+    /// The cluster's `status.phase`.
     pub phase: String,
-    /// etcd's cluster ID, from the linearizable read that told the membership.
+    /// etcd's cluster ID, if the membership is known.
     #[serde(rename = "clusterID")]
     pub cluster_id: Option<String>,
     /// Why the membership is unknown, if it is.
     pub membership_unknown: Option<String>,
     /// Each member, or each pod when the membership is unknown.
     pub members: Vec<MemberSeen>,
-    /// The arithmetic that every step is held against; None while the membership is unknown.
+    /// The voter counts that safety checks use. `None` while the membership is unknown.
     pub gate: Option<GateSeen>,
-    /// What the operator would write or do now.
+    /// The steps that the operator would take next.
     pub next: Vec<String>,
-    /// Why it does not do more.
+    /// The reason why the operator is waiting, if it is.
     pub waiting: Option<Reason>,
-    /// Name of the planner's rule that acts, or else of the one that waits.
+    /// Name of the planner rule that produced the action or, without an action, the wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<&'static str>,
-    /// What the reader should know of this look.
+    /// Caveats about this explanation, such as checks that were skipped.
     pub notes: Vec<String>,
 }
 
-/// One member.
+/// The observed state of one member, as shown by `operator explain`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSeen {
-    /// Its name, which is that of its pod.
+    /// The member's name, which is also its pod's name.
     pub name: String,
-    /// Its ID in hexadecimal.
+    /// The member ID in hexadecimal.
     pub id: Option<String>,
-    /// voter, learner or unknown.
+    /// `voter`, `learner`, `unknown`, or `no member` for a pod or PVC that is not in the membership.
     pub role: &'static str,
-    /// In the words of the member, or why there are none.
+    /// Summary of the member's status response, or the reason why there is none.
     pub says: String,
-    /// Whether it counts as healthy; unknown for those that are not voters.
+    /// Whether the member counts as healthy. `None` for non-voters.
     pub healthy: Option<bool>,
-    /// Its pod.
+    /// Description of the state of the member's pod.
     pub pod: String,
-    /// Its volume claim.
+    /// Description of the state of the member's PVC.
     pub volume: String,
-    /// The certificate that it shows to clients, and whom it trusts; None without TLS.
+    /// The member's server certificate and trusted CAs. `None` without TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsSeen>,
 }
 
-/// The gate's numbers.
+/// The voter counts that the planner's safety checks use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GateSeen {
-    /// Members with a vote.
+    /// Number of voting members.
     pub voters: usize,
-    /// Those seen healthy.
+    /// Number of healthy voters.
     pub healthy: usize,
-    /// Those needed.
+    /// Number of voters needed for quorum.
     pub quorum: usize,
 }
 
-/// A reason with its words.
+/// The reason why the operator is waiting, with a message for users.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Reason {
-    /// A stable word.
+    /// A stable, machine-readable reason.
     pub reason: &'static str,
-    /// For people.
+    /// A human-readable explanation.
     pub message: String,
 }
 
 impl Explanation {
-    /// Puts a look and its plan into words.
+    /// Builds the explanation from the desired state, the observed state and the plan.
     #[must_use]
     pub fn of(desired: &Desired, observed: &Observed, plan: &Plan) -> Self {
         let identity = &desired.identity;
@@ -158,7 +154,7 @@ impl Explanation {
                 Membership::Known { .. } => None,
                 Membership::Unknown { why } => Some(why.clone()),
                 Membership::Withheld => Some(WANTS_LOGIN.to_owned()),
-                Membership::NotAsked => Some("no member runs".to_owned()),
+                Membership::NotAsked => Some("no member is running".to_owned()),
             },
             members: members(desired, observed),
             gate,
@@ -173,7 +169,7 @@ impl Explanation {
     }
 }
 
-/// Everybody who is a member, has a pod, or left a volume.
+/// Summarizes every member, plus any pod or PVC that has no member.
 fn members(desired: &Desired, observed: &Observed) -> Vec<MemberSeen> {
     let identity = &desired.identity;
     let mut known: BTreeMap<u32, (u64, bool)> = BTreeMap::new();
@@ -214,7 +210,7 @@ fn members(desired: &Desired, observed: &Observed) -> Vec<MemberSeen> {
         .collect()
 }
 
-/// A member that somebody else runs.
+/// Summarizes an external member (one that this operator does not run).
 fn of_others(desired: &Desired, observed: &Observed, gate: &Gate, member: &Member) -> MemberSeen {
     MemberSeen {
         name: desired.identity.name_of_other(member.id, &member.name),
@@ -225,15 +221,15 @@ fn of_others(desired: &Desired, observed: &Observed, gate: &Gate, member: &Membe
             None => format!("unknown: {}", observed.silence_of_other(member)),
         },
         healthy: (!member.learner).then(|| gate.is_healthy(member.id)),
-        pod: format!("somebody else runs it ({})", member.client_urls.join(", ")),
-        volume: "not ours".to_owned(),
+        pod: format!("none, external member ({})", member.client_urls.join(", ")),
+        volume: "not managed by this operator".to_owned(),
         tls: None,
     }
 }
 
 fn says(observed: &Observed, ordinal: u32) -> String {
     match observed.reports.get(&ordinal) {
-        None => "not asked: its pod has no address".to_owned(),
+        None => "not queried: its pod has no IP address".to_owned(),
         Some(Err(why)) => format!("unknown: {why}"),
         Some(Ok(report)) => in_words(report),
     }
@@ -304,34 +300,36 @@ fn notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let asked = !observed.reports.is_empty();
     if asked && observed.reports.values().all(Result::is_err) {
         notes.push(format!(
-            "no member could be reached from here. Where pods' addresses cannot be reached, as from \
-             outside most clusters, this says nothing about the members: run it in the operator's \
-             own pod, `kubectl -n etcd-operator-system exec deploy/etcd-operator -- /operator explain \
-             {} -n {}`",
+            "no member could be reached from here. Pod IPs are usually unreachable from outside \
+             Kubernetes, so the members may still be healthy. Run this in the operator's pod \
+             instead: `kubectl -n etcd-operator-system exec deploy/etcd-operator -- /operator \
+             explain {} -n {}`",
             desired.identity.name, desired.identity.namespace
         ));
         notes.extend(last_reported(&observed.status));
     }
     notes.extend(unasked(desired, observed).map(str::to_owned));
     if desired.paused {
-        let next = plan.on_hold.as_ref().map(|next| format!("; it would {next}"));
+        let next = plan.on_hold.as_ref().map(|next| format!("; otherwise it would {next}"));
         let next = next.unwrap_or_default();
         notes.push(format!(
-            "the annotation {PAUSED} has the operator leave the members as they are{next}"
+            "the annotation {PAUSED} pauses the cluster, so the operator does not change its \
+             members{next}"
         ));
     }
     let questions = plan.action.iter().flat_map(|action| action.asked_before(observed));
     let asked: Vec<String> = questions.map(|it| it.to_string()).collect();
     if !asked.is_empty() {
         notes.push(format!(
-            "right before that, the operator makes sure of this, which was not asked: {}",
+            "immediately before this step, the operator checks these preconditions (not checked \
+             here): {}",
             asked.join(", ")
         ));
     }
     notes
 }
 
-/// What only the operator itself knows, where that may change its next step.
+/// Returns notes on state that only the running operator knows and that may change its next step.
 fn unasked(desired: &Desired, observed: &Observed) -> impl Iterator<Item = &'static str> {
     let mut pods = observed.pods.values();
     let is_outdated = pods.any(|pod| pod.rendering < RENDERING);
@@ -340,25 +338,27 @@ fn unasked(desired: &Desired, observed: &Observed) -> impl Iterator<Item = &'sta
     let notes = [
         (
             is_one_corrupt,
-            "one member's data differs from the others': whose was not asked, since each would read all its keys for it",
+            "one member's data differs from the others'; this command does not identify which, \
+             because every member would have to hash all its keys",
         ),
         (
             is_outdated,
-            "this release of the operator makes pods in another way, and restarts members of a few clusters at a \
-             time: whose turn it is was not asked",
+            "this operator release changes the pod template and restarts a few clusters at a \
+             time; this command cannot tell whether it is this cluster's turn",
         ),
         (
             lacks_certificates,
-            "the cluster has no certificates yet: the operator makes them first, or has them signed, and waits for that",
+            "the cluster has no certificates yet; the operator first issues them or waits for \
+             them to be signed",
         ),
     ];
     notes.into_iter().filter_map(|(holds, note)| holds.then_some(note))
 }
 
-/// What the controller saw, for one who sees nothing.
+/// Formats the status that the operator last wrote, for use when no member is reachable.
 fn last_reported(status: &EtcdClusterStatus) -> Vec<String> {
     let mut told = vec![format!(
-        "the operator's last word: {:?}, {} healthy voters of {} members",
+        "last status written by the operator: {:?}, {} healthy voters of {} members",
         status.phase, status.ready_replicas, status.replicas
     )];
     let conditions = status.conditions.iter();

@@ -1,35 +1,32 @@
-//! Memory that is free, given back to the system.
+//! Periodically returns free heap memory to the operating system.
 //!
-//! Owns: asking for that now and then.
-//! Always holds: nothing that is in use is touched.
-//!
-//! When a thousand clusters are new at once, or an operator starts and looks at all of them, they need room that
-//! nobody needs a minute later. It lies between what stays, where glibc keeps it unless it is asked.
+//! Reconciling a thousand clusters at once, such as at startup, briefly needs extra memory. Once freed, it lies between
+//! live allocations, where glibc keeps it until `malloc_trim` is called.
 
 use std::time::Duration;
 
 use tokio::time::{MissedTickBehavior, interval};
 
-/// It takes some milliseconds for the heap of a thousand clusters.
+/// Interval between heap trims. A trim takes a few milliseconds with a thousand clusters.
 const EVERY: Duration = Duration::from_secs(60);
 
-/// Gives free memory back every minute.
+/// Returns free heap memory to the operating system every minute.
 pub async fn give_back_regularly() {
     let mut minutes = interval(EVERY);
     minutes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         minutes.tick().await;
-        give_back();
+        trim_heap();
     }
 }
 
-/// Other allocators do it by themselves, or cannot.
+/// Does nothing: other allocators release memory automatically or offer no way to request it.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-fn give_back() {}
+fn trim_heap() {}
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[expect(unsafe_code, reason = "there is no other way to ask glibc")]
-fn give_back() {
+#[expect(unsafe_code, reason = "malloc_trim has no safe wrapper")]
+fn trim_heap() {
     // SAFETY: malloc_trim(3) may be called at any time, from any thread, and releases free pages only.
     unsafe { libc::malloc_trim(0) };
 }
@@ -52,7 +49,7 @@ mod tests {
         for (index, block) in blocks.iter_mut().enumerate() {
             block.take_if(|_| index % 64 != 0);
         }
-        give_back();
+        trim_heap();
         let left = resident_kib();
         assert!(left + 32_768 < full, "{full} KiB before, {left} KiB after");
         assert_eq!(blocks.iter().flatten().count(), 1024);

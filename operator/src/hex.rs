@@ -1,6 +1,4 @@
-//! Bytes as text.
-//!
-//! Owns: hexadecimal digits, two for each byte.
+//! Lowercase hexadecimal encoding.
 
 pub(crate) fn encoded(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()

@@ -1,8 +1,7 @@
-//! What the operator tells over HTTP: `/metrics`, `/healthz`, `/readyz`.
+//! HTTP server for `/metrics`, `/healthz` and `/readyz`.
 //!
-//! Owns: a small server.
-//! Always holds: liveness depends on nothing but the process itself: restarting the operator does
-//! not mend an API server. Readiness says whether it does its part.
+//! Liveness depends only on the process itself, because restarting the operator cannot fix an API server outage.
+//! Readiness requires the operator to be leading or standing by, with its CRDs installed.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -18,12 +17,12 @@ use tracing::{debug, warn};
 
 use crate::metrics::{CONTENT_TYPE, Metrics, Standing};
 
-/// Connections at the same time: a few scrapers and the kubelet, not a crowd.
+/// Maximum concurrent connections; enough for a few scrapers and the kubelet.
 const CONNECTIONS: usize = 32;
-/// A connection serves one request, within this time.
+/// Time limit for a connection, which serves a single request.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Serves until it is dropped.
+/// Serves metrics and health probes until the future is dropped.
 pub async fn serve(listener: TcpListener, metrics: Metrics) {
     let places = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
@@ -39,7 +38,7 @@ pub async fn serve(listener: TcpListener, metrics: Metrics) {
                 });
             }
             Err(error) => {
-                // Out of file descriptors, mostly: it passes, but not at once.
+                // Usually out of file descriptors, which takes a while to clear.
                 warn!(%error, "cannot accept a connection");
                 sleep(Duration::from_secs(1)).await;
             }
@@ -59,7 +58,7 @@ async fn serve_one(stream: TcpStream, metrics: Metrics) {
     match timeout(PATIENCE, connection).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => debug!(%error, "connection ended"),
-        Err(_) => debug!("connection took too long"),
+        Err(_) => debug!("connection timed out"),
     }
 }
 
@@ -67,7 +66,7 @@ fn respond(request: &Request<Incoming>, metrics: &Metrics) -> Response<String> {
     let (code, kind, body) = if request.method() == Method::GET {
         answer(request.uri().path(), metrics)
     } else {
-        (StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET\n".to_owned())
+        (StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET is supported\n".to_owned())
     };
     let mut response = Response::new(body);
     *response.status_mut() = code;
@@ -101,15 +100,19 @@ fn answer(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, String) {
                 format!("failed to write the metrics: {error}\n"),
             ),
         },
-        _ => (StatusCode::NOT_FOUND, TEXT, "there are /metrics, /healthz and /readyz\n".to_owned()),
+        _ => (
+            StatusCode::NOT_FOUND,
+            TEXT,
+            "not found; available paths are /metrics, /healthz and /readyz\n".to_owned(),
+        ),
     }
 }
 
 fn words(standing: &Standing) -> String {
     match standing {
         Standing::Starting => "starting".to_owned(),
-        Standing::StandingBy => "ok: standing by, another operator leads".to_owned(),
+        Standing::StandingBy => "ok: standing by, another operator is the leader".to_owned(),
         Standing::Leading => "ok: leading".to_owned(),
-        Standing::Unable(why) => format!("unable: {why}"),
+        Standing::Unable(why) => format!("not ready: {why}"),
     }
 }

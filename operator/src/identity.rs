@@ -1,12 +1,10 @@
-//! Names, addresses and IDs: who is who, derived and never stored.
+//! Derives a cluster's object names, URLs and etcd IDs.
 //!
-//! Owns: how members, services and volumes of a cluster are named, and how etcd computes its IDs.
-//! Always holds: everything here is a pure function of the cluster's name, namespace and UID, so
-//! two clusters of the same name that lived one after the other share no token, no ID, no data dir.
+//! Invariants: all values are pure functions of [`ClusterIdentity`], which includes the UID, so a recreated cluster
+//! shares no token, ID or data directory with its predecessor.
 //!
-//! The ID rules are etcd's own (`server/etcdserver/api/membership`): a member's ID is the first
-//! eight bytes of the SHA-1 of its sorted peer URLs and the cluster token; a cluster's ID is the
-//! same of its first members' sorted IDs.
+//! IDs follow etcd's rules (`server/etcdserver/api/membership`): a member ID is the first eight bytes of the SHA-1 of
+//! its sorted peer URLs and the cluster token; a cluster ID is the same hash of the initial members' sorted IDs.
 
 use std::collections::BTreeMap;
 
@@ -15,71 +13,72 @@ use sha1::{Digest, Sha1};
 use crate::api::EtcdCluster;
 pub use crate::mounts::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
-/// Port for clients.
+/// Port for client traffic.
 pub const CLIENT_PORT: u16 = 2379;
-/// Port for the other members.
+/// Port for peer traffic without TLS.
 pub const PEER_PORT: u16 = 2380;
-/// Port for the other members over TLS.
+/// Port for peer traffic over TLS.
 pub const SECURE_PEER_PORT: u16 = 2382;
 /// Port for probes and metrics, never encrypted, never blocked by a stuck gRPC server.
 pub const METRICS_PORT: u16 = 2381;
 
-/// DNS domain of a Kubernetes cluster, unless its administrator has chosen another.
+/// The default DNS domain of a Kubernetes cluster.
 pub const DEFAULT_DOMAIN: &str = "cluster.local";
 
-/// Annotation of an EtcdCluster: the user's word to start anew from one survivor.
+/// EtcdCluster annotation that approves recovering from quorum loss by rebuilding the cluster from one surviving
+/// member.
 pub const RECOVERY_ANNOTATION: &str = "etcd.etcd.io/recover-quorum";
 
-/// Annotation of an EtcdCluster: the user's word that it may begin empty although volumes of an earlier
-/// cluster of its name are there. Its value is the UID of that one.
+/// EtcdCluster annotation that approves bootstrapping an empty cluster although PVCs of an earlier cluster with the
+/// same name exist. The value is the earlier cluster's UID.
 pub const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
 
-/// Annotation of an EtcdCluster: the user's word that it goes on with the volumes of an earlier cluster of its name.
-/// Its value is the UID of that one. It counts before the cluster has begun.
+/// EtcdCluster annotation that approves adopting the PVCs of an earlier cluster with the same name. The value is the
+/// earlier cluster's UID. Only effective before bootstrap.
 pub const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
 
-/// Annotation of an EtcdCluster: the user's word to restore a backup in place of what it has. Its value is the
-/// cluster's ID and the name of the EtcdBackup.
+/// EtcdCluster annotation that requests an in-place restore. The value is the etcd cluster ID and the name of the
+/// EtcdBackup.
 pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
-/// Annotation of an EtcdCluster: the user's word that members leave which this operator does not run. Its value has the
-/// first part of the EtcdCluster's UID and the members' IDs: clusters that were begun with the same flags have the same.
+/// EtcdCluster annotation that approves removing external members. The value holds the member IDs and the first segment
+/// of the EtcdCluster's UID, because clusters bootstrapped with the same flags have the same member IDs.
 pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
 
-/// Annotation of an EtcdCluster: from this time on, for a day, maintenance waits for no window.
+/// EtcdCluster annotation with a timestamp. For one day from that time, maintenance does not wait for a window.
 pub const MAINTENANCE_ANNOTATION: &str = "etcd.etcd.io/maintenance-approved-at";
 
-/// Annotation of a member's pod: it is restarted once the others can do without it.
+/// Pod annotation that requests a restart of the member as soon as the cluster can tolerate it.
 pub const RESTART_ANNOTATION: &str = "etcd.etcd.io/restart";
 
-/// Annotation of an EtcdCluster that was made to prove the backup of this name.
+/// Annotation that marks an EtcdCluster as a drill (restore test). The value is the name of the EtcdBackup under test.
 pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 
 /// Label with the UID of the cluster that an object belongs to.
 pub const CLUSTER_UID: &str = "etcd.etcd.io/cluster-uid";
 
-/// Most letters in the name of an EtcdCluster.
+/// Maximum length of an EtcdCluster's name.
 const LONGEST_NAME: usize = 45;
 
-/// Who a cluster is.
+/// The values from which a cluster's object names, URLs and etcd IDs are derived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// Name of the EtcdCluster.
     pub name: String,
-    /// Its namespace.
     pub namespace: String,
-    /// Its UID: also the token that keeps its members from joining any other cluster.
+    /// The EtcdCluster's UID. Also used as etcd's initial cluster token, which keeps members from joining another
+    /// cluster.
     pub uid: String,
     /// DNS domain of the Kubernetes cluster.
     pub domain: String,
-    /// Whether members reach each other over TLS. Their IDs are computed from their first URLs.
+    /// Whether peer traffic uses TLS. Member IDs are derived from the initial peer URLs, so this affects them.
     pub secure_peers: bool,
-    /// What its volumes are called, where that is not after its UID: it goes on with those of an earlier cluster.
+    /// Overrides the volume name that is derived from the UID, for a cluster that adopted an earlier cluster's PVCs.
     pub volumes: Option<String>,
 }
 
 impl Identity {
-    /// `NAMESPACE/NAME/UID`: two clusters that had one name stay apart, also in a store of backups.
+    /// Returns `NAMESPACE/NAME/UID`, which distinguishes clusters that reused a name, for example in a backup store.
     #[must_use]
     pub fn full_name(&self) -> String {
         [&self.namespace, "/", &self.name, "/", &self.uid].concat()
@@ -97,7 +96,7 @@ impl Identity {
         self.uid.split('-').next().unwrap_or_default()
     }
 
-    /// The ordinal in a member's name, if it is one of ours.
+    /// Parses the ordinal from a member name. `None` if the name does not belong to this cluster.
     #[must_use]
     pub fn ordinal_of_name(&self, member: &str) -> Option<u32> {
         let digits = member.strip_prefix(self.name.as_str())?.strip_prefix('-')?;
@@ -105,7 +104,8 @@ impl Identity {
         (ordinal.to_string() == digits).then_some(ordinal)
     }
 
-    /// The name of an external member, or its ID if the name is one of ours or could pass for a command in a message.
+    /// Returns the name to display for an external member. Falls back to its ID if the name is empty, clashes with a
+    /// managed member's, or could pass for a command in a message.
     #[must_use]
     pub fn name_of_other(&self, id: u64, name: &str) -> String {
         let is_taken =
@@ -114,14 +114,14 @@ impl Identity {
         if name.is_empty() || is_taken || is_unsafe { format!("{id:x}") } else { name.to_owned() }
     }
 
-    /// Name of a member for as long as it runs as the start of a cluster of its own, in the n-th
-    /// recovery of the cluster.
+    /// Returns the etcd name that a member uses while it runs with `force-new-cluster` in quorum recovery number
+    /// `recovery`.
     #[must_use]
     pub fn recovering_member(&self, ordinal: u32, recovery: u32) -> String {
         format!("{}.recovery-{recovery}", self.member(ordinal))
     }
 
-    /// Which recovery a name of [`Identity::recovering_member`] belongs to.
+    /// Parses the recovery number from a name built by [`ClusterIdentity::recovery_member_name`].
     #[must_use]
     pub fn recovery_of_name(&self, name: &str) -> Option<u32> {
         let (member, recovery) = name.split_once(".recovery-")?;
@@ -129,9 +129,8 @@ impl Identity {
         recovery.parse().ok()
     }
 
-    /// Labels of everything that belongs to the cluster, by which pods are found. They name the UID
-    /// as well: pods of a deleted cluster of the same name stop only after the new one has its
-    /// Services, and must not be sent the new one's clients.
+    /// Returns the labels of all of the cluster's objects, also used as the pod selector. They include the UID, so that
+    /// terminating pods of a deleted cluster with the same name do not receive the new cluster's traffic.
     #[must_use]
     pub fn labels(&self) -> BTreeMap<String, String> {
         [
@@ -145,7 +144,7 @@ impl Identity {
         .collect()
     }
 
-    /// What selects these objects in a list.
+    /// Returns the label selector for listing the cluster's objects.
     #[must_use]
     pub fn selector(&self) -> String {
         format!("{CLUSTER_UID}={}", self.uid)
@@ -169,31 +168,31 @@ impl Identity {
         format!("{}-tls", self.name)
     }
 
-    /// Name of the Secret with which users connect.
+    /// Name of the Secret with the TLS credentials for client applications.
     #[must_use]
     pub fn client_tls_secret(&self) -> String {
         format!("{}-client-tls", self.name)
     }
 
-    /// Name of the Certificate that cert-manager is asked for, and of its Secret.
+    /// Name of the cert-manager Certificate for the server certificate, and of its Secret.
     #[must_use]
     pub fn server_certificate(&self) -> String {
         format!("{}-server-tls", self.name)
     }
 
-    /// Name of the Secret of whoever signs the cluster's certificates.
+    /// Name of the Secret with the CA that signs the cluster's certificates.
     #[must_use]
     pub fn authority_secret(&self) -> String {
         format!("{}-ca", self.name)
     }
 
-    /// Name of the ConfigMap with a list of authorities that members trust.
+    /// Name of the ConfigMap with the trusted CA bundle that has this ID.
     #[must_use]
     pub fn accepted_authorities(&self, id: &str) -> String {
         format!("{}-ca-{id}", self.name)
     }
 
-    /// Names under which clients find members, the usual one first.
+    /// Returns the DNS names of the client Service, fully qualified name first.
     #[must_use]
     pub fn client_names(&self) -> [String; 4] {
         let (service, namespace) = (self.client_service(), &self.namespace);
@@ -205,7 +204,7 @@ impl Identity {
         ]
     }
 
-    /// Names that each member has beside them, also on its own host.
+    /// Returns the names at which individual members are reached: wildcards under the peer Service, and loopback.
     #[must_use]
     pub fn member_names(&self) -> [String; 5] {
         let members = format!("*.{}.{}.svc", self.peer_service(), self.namespace);
@@ -224,7 +223,7 @@ impl Identity {
         format!("{}-config", self.name)
     }
 
-    /// Name of the EtcdCluster that is made for a drill of this one's backups.
+    /// Name of the temporary EtcdCluster used for drills (restore tests) of this cluster's backups.
     #[must_use]
     pub fn drill(&self) -> String {
         const ENDING: &str = "-drill";
@@ -259,7 +258,7 @@ impl Identity {
         self.peer_url_over(ordinal, self.secure_peers)
     }
 
-    /// The one over TLS, or the one without.
+    /// Returns the member's peer URL with or without TLS, regardless of `secure_peers`.
     #[must_use]
     pub fn peer_url_over(&self, ordinal: u32, tls: bool) -> String {
         let (scheme, port) =
@@ -267,13 +266,13 @@ impl Identity {
         [scheme, &self.host(ordinal), ":", &port.to_string()].concat()
     }
 
-    /// The URL that this member tells clients.
+    /// The client URL that this member advertises.
     #[must_use]
     pub fn client_url(&self, ordinal: u32) -> String {
         format!("http://{}:{CLIENT_PORT}", self.host(ordinal))
     }
 
-    /// Where clients connect: a name that stays, whatever the members.
+    /// The URL of the client Service, which is stable across membership changes.
     #[must_use]
     pub fn endpoint(&self) -> String {
         format!(
@@ -284,7 +283,7 @@ impl Identity {
         )
     }
 
-    /// The ordinal behind a peer URL, if it is one of ours.
+    /// Parses the ordinal from a peer URL. `None` if the URL does not belong to this cluster.
     #[must_use]
     pub fn ordinal_of_url(&self, peer_url: &str) -> Option<u32> {
         let host = peer_url.split_once("://")?.1.split('.').next()?;
@@ -293,13 +292,13 @@ impl Identity {
         ours.any(|tls| self.peer_url_over(ordinal, tls) == peer_url).then_some(ordinal)
     }
 
-    /// The ordinal of a member with these peer URLs, if one of them is ours.
+    /// Returns the ordinal of the member with these peer URLs. `None` for an external member.
     #[must_use]
     pub fn ordinal_of_member(&self, peer_urls: &[String]) -> Option<u32> {
         peer_urls.iter().find_map(|url| self.ordinal_of_url(url))
     }
 
-    /// The DNS domain by which members with these peer URLs know each other, if they are ours.
+    /// Returns the DNS domain of the first peer URL that belongs to this cluster under any domain.
     #[must_use]
     pub fn domain_of_members<'a>(
         &self,
@@ -331,16 +330,16 @@ impl Identity {
         cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
     }
 
-    /// Whether these are the IDs of member 0 and its cluster, where it has begun that alone. They stay when members come to
-    /// reach each other in another way.
+    /// Whether these IDs are those of member 0 and of a cluster that it bootstrapped alone. Tries peer URLs with and
+    /// without TLS, because IDs survive a change of peer URL.
     #[must_use]
     pub fn has_begun_alone(&self, member: u64, cluster: u64) -> bool {
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
         cluster == cluster_id(vec![member]) && [false, true].map(first).contains(&member)
     }
 
-    /// The token with which a backup becomes a cluster. In place of another cluster, it shares no ID and no
-    /// data dir with that one, nor with another backup that was to take its place.
+    /// Returns the initial cluster token for restoring `backup`. An in-place restore gets its own token, so that it
+    /// shares no ID or data directory with the cluster it `replaces` or with a restore of another backup.
     #[must_use]
     pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
         match replaces {
@@ -349,7 +348,7 @@ impl Identity {
         }
     }
 
-    /// IDs of such a cluster and of its only member.
+    /// Returns the cluster ID and the only member's ID of a cluster restored from `backup`.
     #[must_use]
     pub fn restored_ids(&self, backup: &str, replaces: Option<&String>) -> (u64, u64) {
         let member = self.member_id(0, &self.restored_token(backup, replaces));
@@ -357,8 +356,8 @@ impl Identity {
     }
 }
 
-/// The DNS domain in which a cluster tells its clients to look, once it has begun. Its members keep the names
-/// that they were born with, so this counts for more than what an operator is told later.
+/// Returns the DNS domain in a bootstrapped cluster's `status.endpoints`. Members keep their original names, so this
+/// takes precedence over the operator's configured domain.
 #[must_use]
 pub fn domain_of(cluster: &EtcdCluster) -> Option<&str> {
     let status = cluster.status.as_ref()?;
@@ -366,7 +365,7 @@ pub fn domain_of(cluster: &EtcdCluster) -> Option<&str> {
     domain_in(status.endpoints.first()?)
 }
 
-/// The DNS domain of the Kubernetes cluster in a pod's `/etc/resolv.conf`: the kubelet has it search
+/// Extracts the cluster's DNS domain from a pod's `/etc/resolv.conf`, where the kubelet lists the search domains
 /// `NAMESPACE.svc.DOMAIN`, `svc.DOMAIN` and `DOMAIN`.
 #[must_use]
 pub fn domain_of_resolver(resolver: &str) -> Option<&str> {
@@ -377,15 +376,15 @@ pub fn domain_of_resolver(resolver: &str) -> Option<&str> {
     searched.find_map(|name| name.strip_prefix("svc."))
 }
 
-/// `cluster.local` in `http://demo-0.demo.default.svc.cluster.local:2380`.
+/// Extracts the DNS domain from a URL, such as `cluster.local` from
+/// `http://demo-0.demo.default.svc.cluster.local:2380`.
 fn domain_in(url: &str) -> Option<&str> {
     let (host, _) = url.split_once("://")?.1.rsplit_once(':')?;
     Some(host.split_once(".svc.")?.1)
 }
 
-/// Where a member keeps its data: a folder named after its member ID. A member that comes back
-/// under a new ID finds an empty folder, whatever an earlier identity left on the volume; so one
-/// data dir never serves two identities.
+/// Returns a member's data directory, which is named after its member ID. A member re-added under a new ID therefore
+/// starts empty, whatever its predecessor left on the volume.
 #[must_use]
 pub fn data_dir(member_id: u64) -> String {
     format!("{DATA_MOUNT}/{member_id:016x}")

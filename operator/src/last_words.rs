@@ -1,44 +1,42 @@
-//! What a member that ended said last.
+//! Classifies why an etcd member exited, from its container's termination message.
 //!
-//! Owns: the table from etcd's words to what has become of the member's data.
-//! Always holds: only words that leave no doubt are in the table; etcd prints `discovery failed`
-//! for any failed start, so it is never enough by itself.
+//! Invariants: only unambiguous log fragments are matched. For example, etcd prints `discovery failed` for any failed
+//! start.
 //!
-//! The words are those of etcd 3.5.21 and 3.6.16, taken from runs on damaged data directories; what
-//! the kubelet keeps of them are the last 2048 bytes or 80 lines of the log (Kubernetes docs,
-//! "Customizing the termination message"). `operator/tests/last_words` has them whole. A database
-//! cut short ends in a bus error whose cause is not within those bytes: that member is known by
-//! its crash loop only.
+//! The fragments come from etcd 3.5.21 and 3.6.16 run on damaged data directories; `operator/tests/last_words` has the
+//! full messages. The kubelet keeps the last 2048 bytes or 80 lines of the log (Kubernetes docs, "Customizing the
+//! termination message"). A truncated database causes a bus error whose cause is outside that limit, so it shows only
+//! as a crash loop.
 //!
-//! Logs part where volumes came back as earlier copies, could elect each other, and took writes before the member whose
-//! volume is of today was back. Then 3.6 ends whoever leads, and 3.5 leaves that member outside without a word. That an
-//! entry conflicts with a committed one is what raft says where it meets it first (`maybeAppend` in its `log.go`).
+//! Raft logs diverge if members restored from older volume snapshots elect a leader and accept writes before the
+//! up-to-date member returns. In 3.6 the leader then exits; 3.5 silently leaves that member out. Raft reports a
+//! conflict with a committed entry where it first detects one (`maybeAppend` in `log.go`).
 
 use std::fmt;
 
-/// What last words say.
+/// The cause of an etcd member's exit, as inferred from its termination message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LastWords {
-    /// The data directory was empty, so it tried to join, which a member that is known already may
-    /// not.
+    /// The data directory was empty, so the member tried to join again, which etcd rejects for an existing member.
     NoData,
-    /// The log lacks entries that it had acknowledged.
+    /// The Raft log is missing entries that the member had acknowledged.
     LogLost,
-    /// The log cannot be read.
+    /// The write-ahead log is unreadable.
     LogCorrupt,
     /// The database cannot be read.
     DatabaseCorrupt,
-    /// Its configuration file was not there.
+    /// The member's configuration file was missing.
     NoConfiguration,
-    /// Its configuration file has it stopped: see `member_config::stopped`.
+    /// The member is fenced: its configuration file deliberately prevents it from starting. See
+    /// `member_config::stopped`.
     Fenced,
-    /// Its volume has no room left.
+    /// The member's volume is full.
     DiskFull,
-    /// It may not read or write its volume.
+    /// The member lacks permission to read or write its volume.
     NoAccess,
-    /// Its cluster has gone on to a later minor release.
+    /// The cluster has been upgraded to a later minor release than this member runs.
     LeftBehind,
-    /// It and another member have agreed on different entries.
+    /// The member's Raft log has diverged from another member's: they committed different entries.
     Parted,
 }
 
@@ -64,14 +62,13 @@ const TABLE: [(&str, LastWords); 18] = [
 ];
 
 impl LastWords {
-    /// The first row of the table that the words match.
+    /// Classifies a termination message by the first known fragment that it contains.
     #[must_use]
     pub fn of(message: &str) -> Option<Self> {
         TABLE.into_iter().find(|(words, _)| message.contains(words)).map(|(_, meaning)| meaning)
     }
 
-    /// Whether the data is gone. A member that only cannot get at its data goes on with it as soon as
-    /// it can.
+    /// Whether the member's data is lost, as opposed to temporarily inaccessible.
     #[must_use]
     pub fn tell_of_a_loss(self) -> bool {
         match self {
@@ -90,20 +87,26 @@ impl fmt::Display for LastWords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoData => "its data directory is empty",
-            Self::LogLost => "its log lacks entries that it had acknowledged",
-            Self::LogCorrupt => "its log is corrupt",
+            Self::LogLost => "its Raft log is missing entries that it had acknowledged",
+            Self::LogCorrupt => "its write-ahead log is corrupt",
             Self::DatabaseCorrupt => "its database is corrupt",
-            Self::NoConfiguration => "its configuration file was not there",
-            Self::Fenced => "it is stopped, since the annotation etcd.etcd.io/fenced names it",
+            Self::NoConfiguration => "its configuration file was missing",
+            Self::Fenced => {
+                "it is stopped because it is listed in the annotation etcd.etcd.io/fenced"
+            }
             Self::DiskFull => "its volume is full, its data is there: raise spec.storage.size",
             Self::LeftBehind => {
-                "the cluster has gone on to a later minor release of etcd: set spec.version to one of that"
+                "the cluster already runs a later minor release of etcd: set spec.version to a \
+                 version of that release"
             }
             Self::Parted => {
-                "its log and that of another member have parted, as after a volume was brought back from an earlier copy: each may have data that the other lacks, so delete neither volume; bring back the volume itself, or go back to a backup"
+                "its Raft log has diverged from another member's, as happens when a volume is \
+                 restored from an older snapshot. Each may hold data that the other lacks, so \
+                 delete neither volume; reattach the original volume, or restore from a backup"
             }
             Self::NoAccess => {
-                "it may not use its volume: permission denied; give the volume to the group of the pod (fsGroup)"
+                "it cannot access its volume: permission denied; make the volume writable for \
+                 the pod's group (fsGroup)"
             }
         })
     }

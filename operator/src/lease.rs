@@ -1,11 +1,8 @@
-//! Leadership by Lease: of several operators, one acts.
+//! Leader election with a `coordination.k8s.io/v1` Lease, following the rules of client-go.
 //!
-//! Owns: taking, renewing and giving back one Lease (`coordination.k8s.io/v1`), and the rules of
-//! client-go's leader election, which other operators keep as well.
-//! Always holds: a holder stops acting [`RENEW_WITHIN`] after it sent its last successful renewal;
-//! another may take the Lease only [`DURATION`] after it saw it change for the last time. So two
-//! never act at once, whatever their clocks say: nobody reads the other's timestamps. Where the API server
-//! takes seconds to answer, all times are longer: see [`Pace`].
+//! Invariants: the leader stops acting [`RENEW_TIMEOUT`] after it sent its last successful renewal, and a candidate
+//! takes over only [`LEASE_DURATION`] after it last saw the Lease change. Each uses only its own clock, so two
+//! operators never act at once despite clock skew. With a slow API server all timings are longer: see [`LeaseTimings`].
 
 use std::{
     sync::{
@@ -33,17 +30,16 @@ use crate::{
     metrics::{Metrics, Standing},
 };
 
-/// A Lease that has not changed for this long is free. Short, so that the work of an operator that
-/// was killed goes on within 6 s.
+/// A Lease that has not changed for this long has expired. Short, so that failover after a crash takes at most 6 s.
 pub const DURATION: Duration = Duration::from_secs(5);
-/// The holder renews this often: 30 writes a minute, all that an idle operator writes.
+/// Interval between renewals. These 30 writes a minute are an idle operator's only writes.
 pub const RENEW_EVERY: Duration = Duration::from_secs(2);
-/// A holder that could not renew for this long stops acting, a second before anybody else may.
+/// The leader stops acting if it cannot renew for this long, one second before another operator may take over.
 pub const RENEW_WITHIN: Duration = Duration::from_secs(4);
-/// Time allowed for one request; a connection that hangs leaves time for another.
+/// Timeout for one Lease request; short enough to allow a retry after a hung connection.
 const REQUEST: Duration = Duration::from_secs(1);
 
-/// The times of a Lease. Its holder writes the duration into it, and the others go by that.
+/// Leader election timings. The leader writes `duration` into the Lease, and candidates use that value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Pace {
     duration: Duration,
@@ -52,7 +48,7 @@ struct Pace {
     request: Duration,
 }
 
-/// For an API server that answers at once.
+/// Timings for a responsive API server.
 const QUICK: Pace = Pace {
     duration: DURATION,
     renew_every: RENEW_EVERY,
@@ -60,7 +56,7 @@ const QUICK: Pace = Pace {
     request: REQUEST,
 };
 
-/// For one that does not: with the times above nobody would ever lead. About those of client-go.
+/// Timings for a slow API server, on which the fast timings would never elect a leader. Close to client-go's defaults.
 const PATIENT: Pace = Pace {
     duration: Duration::from_secs(20),
     renew_every: Duration::from_secs(5),
@@ -68,37 +64,35 @@ const PATIENT: Pace = Pace {
     request: Duration::from_secs(5),
 };
 
-/// An answer that takes longer asks for patience, one that takes a quarter of it ends that.
+/// A response this slow switches to [`SLOW_TIMINGS`]; one within a quarter of this switches back.
 const SLOW: Duration = Duration::from_millis(400);
-/// Between two looks at a Lease that somebody else holds, and between two tries after a failure.
+/// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The longest duration that is believed, should somebody have written an absurd one by hand.
+/// Upper limit on the duration read from a Lease, in case it was manually set to an absurd value.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// Which Lease, and who asks for it.
+/// Leader election settings: the Lease to use and this operator's identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
-    /// The Lease's namespace.
     pub namespace: String,
-    /// The Lease's name.
     pub name: String,
-    /// Who this operator is: unique among those that run at the same time. One that is started
-    /// again under the same identity goes on at once.
+    /// This operator's `holderIdentity`, unique among running operators. An operator restarted with the same identity
+    /// resumes leadership immediately.
     pub identity: String,
 }
 
-/// Why an operator does not lead any more.
+/// The reason why this operator lost leadership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Lost {
-    /// The API server did not take a renewal in time.
+    /// The Lease could not be renewed in time.
     #[error("the lease could not be renewed for {within:?}: {why}")]
     NotRenewed {
-        /// How long it would have lasted.
+        /// The renewal timeout that elapsed.
         within: Duration,
-        /// What came of the last try.
+        /// The error of the last attempt.
         why: String,
     },
-    /// Somebody else has it.
+    /// Another operator holds the Lease.
     #[error("the lease was taken by {by}")]
     Taken {
         /// The new holder.
@@ -106,20 +100,20 @@ pub(crate) enum Lost {
     },
 }
 
-/// The Lease, seen by one who wants it.
+/// Acquires, renews and releases the leader election Lease.
 pub(crate) struct Lease {
     api: Api<Object>,
     wanted: Leadership,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
-    /// Whether the API server took long to answer the last time.
+    /// Whether recent responses of the API server were slow.
     is_slow: AtomicBool,
 }
 
-/// The Lease in our hands.
+/// A Lease that this operator currently holds.
 pub(crate) struct Held {
     object: Object,
-    /// The one that it was signed with.
+    /// The timings in effect at the last successful write of the Lease.
     pace: Pace,
     until: watch::Sender<Instant>,
 }
@@ -130,16 +124,16 @@ impl Held {
     }
 }
 
-/// A version of the Lease that somebody else holds, and since when we know it.
+/// The `resourceVersion` of a Lease held by another operator, and when it was first observed.
 struct Seen {
     version: String,
     since: Instant,
 }
 
-/// Why one request came to nothing.
+/// Error from a single Lease request.
 #[derive(Debug, thiserror::Error)]
 enum Failed {
-    #[error("no answer within {0:?}")]
+    #[error("timed out after {0:?}")]
     NoAnswer(Duration),
     #[error(transparent)]
     Kubernetes(#[from] kube::Error),
@@ -166,7 +160,7 @@ impl Lease {
         if self.is_slow.load(Ordering::Relaxed) { PATIENT } else { QUICK }
     }
 
-    /// Waits until the Lease is ours.
+    /// Waits until this operator has acquired the Lease.
     pub(crate) async fn acquire(&self) -> Held {
         let mut seen = None;
         let mut last_failure = String::new();
@@ -186,7 +180,11 @@ impl Lease {
                     let failure = crate::causes::chain(&failed);
                     self.metrics.stands(Standing::Unable(failure.clone()));
                     if failure != last_failure {
-                        warn!(lease = self.wanted.name, error = failure, "cannot take the lease");
+                        warn!(
+                            lease = self.wanted.name,
+                            error = failure,
+                            "failed to acquire the leader election lease"
+                        );
                         last_failure = failure;
                     }
                 }
@@ -195,7 +193,7 @@ impl Lease {
         }
     }
 
-    /// Renews the Lease for as long as that works.
+    /// Renews the Lease until leadership is lost, and returns the reason.
     pub(crate) async fn keep(&self, held: &mut Held) -> Lost {
         loop {
             let until = *held.until.borrow();
@@ -206,7 +204,7 @@ impl Lease {
         }
     }
 
-    /// Gives the Lease back, so that the next operator need not wait for it to run out.
+    /// Releases the Lease, so that the next operator need not wait for it to expire.
     pub(crate) async fn release(&self, held: Held) {
         let mut object = held.object;
         if let Some(spec) = &mut object.spec {
@@ -214,17 +212,17 @@ impl Lease {
             spec.renew_time = Some(self.now());
         }
         match self.replace(&object, held.pace.request).await {
-            Ok(_) => info!(lease = self.wanted.name, "gave the lease back"),
+            Ok(_) => info!(lease = self.wanted.name, "released the leader election lease"),
             Err(failed) => warn!(
                 lease = self.wanted.name,
                 error = crate::causes::chain(&failed),
-                "could not give the lease back; it runs out in {:?}",
+                "failed to release the leader election lease; it expires in {:?}",
                 held.pace.duration
             ),
         }
     }
 
-    /// One try. None: somebody else has it.
+    /// Makes one attempt to acquire the Lease. Returns `None` if another operator holds it.
     async fn take(&self, seen: &mut Option<Seen>, pace: Pace) -> Result<Option<Object>, Failed> {
         let found = self.ask(pace.request, self.api.get_opt(&self.wanted.name)).await?;
         let Some(mut object) = found else {
@@ -238,23 +236,26 @@ impl Lease {
             let version = object.resource_version().unwrap_or_default();
             let known = seen.take().filter(|seen| seen.version == version);
             if known.is_none() {
-                debug!(lease = self.wanted.name, holder, "standing by");
+                debug!(
+                    lease = self.wanted.name,
+                    holder, "standing by: another operator holds the lease"
+                );
             }
             let now = Instant::now();
             let known = seen.insert(known.unwrap_or(Seen { version, since: now }));
             if now.duration_since(known.since) < duration {
                 return Ok(None);
             }
-            info!(lease = self.wanted.name, holder, "the lease has run out");
+            info!(lease = self.wanted.name, holder, "the previous leader's lease has expired");
         }
         self.sign(object.spec.get_or_insert_default(), pace, !ours);
         not_lost_to_another(self.replace(&object, pace.request).await)
     }
 
-    /// A renewal without an answer may have been taken. So before one is sent that makes the Lease shorter,
-    /// our own time is cut to what the others may see.
+    /// Renews the Lease, retrying until the deadline. A request that times out may still have been applied, so the
+    /// local deadline is shortened before sending a renewal with a shorter duration.
     async fn renew(&self, held: &mut Held) -> Result<(), Lost> {
-        let mut why = "the process was stopped".to_owned();
+        let mut why = "the process was suspended".to_owned();
         let within = held.pace.renew_within;
         while Instant::now() < *held.until.borrow() {
             let (sent, pace) = (Instant::now(), self.pace());
@@ -274,7 +275,7 @@ impl Lease {
                 Err(failed) if failed.is_conflict() => self.read_again(held, left).await?,
                 Err(failed) => {
                     why = crate::causes::chain(&failed);
-                    debug!(lease = self.wanted.name, error = why, "not renewed");
+                    debug!(lease = self.wanted.name, error = why, "failed to renew the lease");
                     sleep(LOOK_EVERY.min(until.saturating_duration_since(Instant::now()))).await;
                 }
             }
@@ -282,8 +283,8 @@ impl Lease {
         Err(Lost::NotRenewed { within, why })
     }
 
-    /// After a conflict: a renewal without an answer may have been taken, or somebody edited the
-    /// Lease; either way it is still ours unless it names another.
+    /// Rereads the Lease after a conflict, caused by a manual edit or by a timed-out renewal that was applied.
+    /// Leadership is kept if the holder is unchanged.
     async fn read_again(&self, held: &mut Held, within: Duration) -> Result<(), Lost> {
         let found = self.ask(within, self.api.get_opt(&self.wanted.name));
         let Ok(Some(object)) = found.await else {
@@ -293,7 +294,8 @@ impl Lease {
         if holder.as_ref() != Some(&self.wanted.identity) {
             let by = holder.filter(|it| !it.is_empty());
             return Err(Lost::Taken {
-                by: by.unwrap_or_else(|| "nobody: its holder was erased".to_owned()),
+                by: by
+                    .unwrap_or_else(|| "an unknown holder (holderIdentity was cleared)".to_owned()),
             });
         }
         held.object = object;
@@ -317,7 +319,7 @@ impl Lease {
         self.ask(within, request).await
     }
 
-    /// Asks, and notes how long the answer takes.
+    /// Runs a request with a timeout, and records whether the API server is slow.
     async fn ask<T>(
         &self,
         within: Duration,
@@ -335,7 +337,7 @@ impl Lease {
         }
     }
 
-    /// Times are for people: nothing is decided by them.
+    /// Writes this operator into `spec` as the holder. The timestamps are informational; no decision depends on them.
     fn sign(&self, spec: &mut LeaseSpec, pace: Pace, anew: bool) {
         let now = self.now();
         spec.holder_identity = Some(self.wanted.identity.clone());
@@ -354,7 +356,7 @@ impl Lease {
     }
 }
 
-/// Two who take a free Lease at once: one of them is refused, and stands by.
+/// Maps a conflict to `None`: another candidate acquired the Lease first.
 fn not_lost_to_another(taken: Result<Object, Failed>) -> Result<Option<Object>, Failed> {
     match taken {
         Ok(object) => Ok(Some(object)),

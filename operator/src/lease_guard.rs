@@ -1,24 +1,23 @@
-//! Up to when an operator may act.
+//! Blocks writes once the leader election Lease has expired.
 //!
-//! Owns: asking the lease at every write. A process that was stopped and goes on (SIGSTOP, a suspended machine) may act
-//! before its timers fire.
-//! Always holds: it is judged on the monotonic clock of this process alone.
+//! The check runs on every write, because a process that resumes after SIGSTOP or a machine suspend may act before its
+//! timers fire. It uses only this process's monotonic clock.
 
 use http::{Method, Request};
 use kube::{Client, client::Body};
 use tokio::{sync::watch, time::Instant};
 
-/// Whether this operator leads.
+/// Checks whether this operator still holds the leader election Lease.
 #[derive(Clone)]
 pub(crate) struct LeaseGuard(Option<watch::Receiver<Instant>>);
 
-/// Another operator may be acting already.
+/// The Lease has expired, so another operator may already be the leader.
 #[derive(Debug, thiserror::Error)]
 #[error("the leader election lease has expired")]
 pub struct NotLeading;
 
 impl LeaseGuard {
-    /// For an operator that shares its clusters with nobody.
+    /// Returns a guard that always passes, for use when leader election is disabled.
     pub(crate) fn unlimited() -> Self {
         Self(None)
     }
@@ -27,14 +26,16 @@ impl LeaseGuard {
         Self(Some(end))
     }
 
+    /// Checks that the Lease is still held.
+    ///
     /// # Errors
-    /// [`NotLeading`].
+    /// [`NotLeading`] if it has expired.
     pub(crate) fn check(&self) -> Result<(), NotLeading> {
         let holds = self.0.as_ref().is_none_or(|until| Instant::now() < *until.borrow());
         holds.then_some(()).ok_or(NotLeading)
     }
 
-    /// The same client for as long as the lease is held; after that it only reads.
+    /// Wraps `client` so that all requests except GET fail once the Lease has expired.
     pub(crate) fn guarded(&self, client: &Client) -> Client {
         if self.0.is_none() {
             return client.clone();
@@ -73,12 +74,12 @@ mod tests {
         let client = LeaseGuard::until(end).guarded(&Client::new(server, "n"));
         let objects: Api<ConfigMap> = Api::default_namespaced(client);
         let write = async || objects.create(&PostParams::default(), &ConfigMap::default()).await;
-        write().await.expect("it leads");
+        write().await.expect("writes succeed while the lease is held");
         tokio::time::advance(Duration::from_secs(5)).await;
-        let refused = write().await.expect_err("it does not lead");
+        let refused = write().await.expect_err("writes fail after the lease has expired");
         assert!(matches!(&refused, kube::Error::Service(why) if why.is::<NotLeading>()));
-        objects.get("demo").await.expect("whoever does not lead may look");
+        objects.get("demo").await.expect("reads do not need the lease");
         until.send_replace(Instant::now() + Duration::from_secs(5));
-        write().await.expect("it leads again");
+        write().await.expect("writes succeed after a renewal");
     }
 }

@@ -1,14 +1,11 @@
-//! The etcd operator: observe, validate, plan, execute, report.
+//! A Kubernetes operator for etcd. Each reconcile observes, validates, plans, executes and reports.
 //!
-//! Owns: the `EtcdCluster` resource, the planner that decides what to do next, and the thin shells
-//! that read and write Kubernetes and etcd on its behalf.
-//! Always holds: the planner is a synchronous function of what was observed, what is wanted and
-//! the time; it keeps nothing between two calls, so a crash between any two writes is harmless.
-//! Deliberately does not know: what carries its bytes. It is handed a [`Backend`]; whether that
-//! leads to real clusters or to simulated ones cannot be seen from here.
+//! The planner is a pure function of the observed state, the desired state and the time. It keeps no state between
+//! calls, so a crash between any two writes is harmless. All I/O goes through a [`Backend`], and the operator cannot
+//! tell whether that is real or simulated.
 //!
-//! Reading order: [`api`] (what users write), [`observe`] (what is), [`plan`] (what to do and why
-//! not more), [`execute`], [`report`], and [`controller`] which runs them in a row.
+//! Suggested reading order: [`api`] (the custom resources), [`observe`] (current state), [`plan`] (decisions),
+//! [`execute`], [`report`], and [`controller`], which runs them in sequence.
 
 pub mod agent;
 pub mod api;

@@ -1,7 +1,4 @@
-//! The operator's command line.
-//!
-//! Owns: flags, logging, signals, and the live backend.
-//! Deliberately does not know: how clusters are run.
+//! The operator's command line: parses flags, sets up logging and signal handling, and builds the real backend.
 
 use std::{
     io::{ErrorKind, IsTerminal, Write},
@@ -39,55 +36,54 @@ struct Cli {
 }
 
 #[derive(Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "there is one, and it is read once")]
+#[expect(clippy::large_enum_variant, reason = "only one value exists, parsed once at startup")]
 enum Command {
     /// Run the operator against the cluster that KUBECONFIG (or the pod's service account) names.
     Run(RunFlags),
-    /// Print what the operator sees of a cluster, what it would do next, and why not more. Changes
-    /// nothing.
+    /// Show a cluster's observed state, the operator's next steps, and what it is waiting for. Changes nothing.
     Explain(ExplainFlags),
     /// Print the CustomResourceDefinitions as YAML.
     Crd {
-        /// Print this one only: etcdclusters, etcdbackups or etcdusers.
+        /// Print only this CRD: etcdclusters, etcdbackups or etcdusers.
         #[arg(value_parser = ["etcdclusters", "etcdbackups", "etcdusers"])]
         name: Option<String>,
     },
-    /// What the operator runs in pods of their own.
+    /// Internal commands that the operator runs in backup, restore and log archiver pods.
     #[command(subcommand, hide = true)]
     Agent(Agent),
 }
 
 #[derive(Args)]
 struct RunFlags {
-    /// Work in this namespace only, or in several with commas between them; in all when left out.
+    /// Namespaces to watch, separated by commas. Defaults to all namespaces.
     #[arg(long, env = "WATCH_NAMESPACE")]
     namespace: Option<String>,
-    /// DNS domain of the Kubernetes cluster; that of the operator's own pod when left out.
+    /// DNS domain of the Kubernetes cluster. Defaults to the domain of the operator's pod.
     #[arg(long, env = "CLUSTER_DOMAIN")]
     cluster_domain: Option<String>,
-    /// Hold a Lease while acting, so that of several operators only one acts.
+    /// Use Lease-based leader election, so that only one of several operator replicas is active.
     #[arg(long, env = "LEADER_ELECTION", default_value_t = true, action = ArgAction::Set)]
     leader_election: bool,
-    /// Namespace of the Lease; the operator's own when left out. Operators that look after the
-    /// same clusters must name the same one.
+    /// Namespace of the leader election Lease. Defaults to the watched namespace if there is exactly one, otherwise to
+    /// the operator's own. Operators that manage the same clusters must use the same value.
     #[arg(long, env = "LEASE_NAMESPACE")]
     lease_namespace: Option<String>,
-    /// Who this operator is in the Lease: its pod's name, or host and process.
+    /// This operator's identity in leader election. Defaults to its pod's name, or to the host name and process ID.
     #[arg(long, env = "POD_NAME")]
     identity: Option<String>,
-    /// Where to serve /metrics, /healthz and /readyz, for example [::]:8080; nowhere when left out.
+    /// Address on which to serve /metrics, /healthz and /readyz, for example [::]:8080. Disabled by default.
     #[arg(long, env = "HTTP_ADDRESS")]
     http_address: Option<SocketAddr>,
-    /// Install the CustomResourceDefinition, or bring an older one up to date, where that is allowed.
+    /// Install or upgrade the CustomResourceDefinitions, if the operator has permission to.
     #[arg(long, env = "INSTALL_CRD", default_value_t = true, action = ArgAction::Set)]
     install_crd: bool,
-    /// Image of the operator, in which pods that make and fetch backups run; that of its own pod when left out.
+    /// Operator image to use for backup and restore pods. Defaults to the image of the operator's own pod.
     #[arg(long, env = "AGENT_IMAGE")]
     agent_image: Option<String>,
-    /// When nodes pull that image: Always, IfNotPresent or Never; as Kubernetes does by itself when left out.
+    /// Pull policy for the agent image: Always, IfNotPresent or Never. Defaults to Kubernetes' default.
     #[arg(long, env = "AGENT_PULL_POLICY")]
     agent_pull_policy: Option<String>,
-    /// How log lines look.
+    /// Log output format.
     #[arg(long, env = "LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     log_format: LogFormat,
 }
@@ -96,10 +92,10 @@ struct RunFlags {
 struct ExplainFlags {
     /// Name of the EtcdCluster.
     name: String,
-    /// Its namespace; that of the kubeconfig's context when left out.
+    /// Namespace of the EtcdCluster. Defaults to the namespace of the kubeconfig context.
     #[arg(long, short)]
     namespace: Option<String>,
-    /// DNS domain of the Kubernetes cluster; `cluster.local` when left out.
+    /// DNS domain of the Kubernetes cluster. Defaults to the domain in /etc/resolv.conf, or `cluster.local`.
     #[arg(long, env = "CLUSTER_DOMAIN")]
     cluster_domain: Option<String>,
     /// Print JSON.
@@ -109,9 +105,9 @@ struct ExplainFlags {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For machines, one object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -159,8 +155,8 @@ fn print_crds(name: Option<&str>) -> ExitCode {
     }
 }
 
-/// Where Kubernetes looks for the last words of a container (its documentation, "Customizing the termination
-/// message"). There is none outside of a pod.
+/// The file from which Kubernetes reads a container's termination message (Kubernetes docs, "Customizing the
+/// termination message"). It does not exist outside a pod.
 const TERMINATION_LOG: &str = "/dev/termination-log";
 
 #[tokio::main(flavor = "current_thread")]
@@ -180,7 +176,7 @@ async fn run_agent(agent: &Agent) -> ExitCode {
         clock: Arc::new(SystemClock),
         serve: Arc::new(serve_page),
         stop: match agent {
-            // It stores what it has heard.
+            // The log archiver handles signals so that it can flush the writes it has received.
             Agent::Follow(_) => shutdown().boxed().shared(),
             _ => pending().boxed().shared(),
         },
@@ -196,7 +192,7 @@ fn end_agent(code: u8, words: &str) -> ExitCode {
     if std::path::Path::new(TERMINATION_LOG).exists()
         && let Err(failure) = std::fs::write(TERMINATION_LOG, words)
     {
-        warn!(%failure, "failed to leave last words");
+        warn!(%failure, "failed to write the termination message");
     }
     println!("{words}");
     ExitCode::from(code)
@@ -246,7 +242,7 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// `[::]` takes IPv4 as well. Where the kernel has no IPv6, that is all there is.
+/// Binds to `address`. `[::]` also accepts IPv4, and falls back to `0.0.0.0` if the kernel has no IPv6.
 async fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     match TcpListener::bind(address).await {
         Err(_) if address.ip() == Ipv6Addr::UNSPECIFIED => {
@@ -256,7 +252,7 @@ async fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     }
 }
 
-/// Outside of a pod there is none.
+/// Returns the image of the operator's own pod, or `None` when not running in a pod.
 async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
     let (name, namespace) = (std::env::var("POD_NAME"), std::env::var("LEASE_NAMESPACE"));
     own_image(kube, &namespace.ok()?, &name.ok()?).await
@@ -281,7 +277,7 @@ async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> 
         explanation.to_string()
     };
     match std::io::stdout().write_all(text.as_bytes()) {
-        // The reader has seen enough.
+        // The reader closed the pipe, as `head` does.
         Err(failure) if failure.kind() == ErrorKind::BrokenPipe => Ok(()),
         done => Ok(done?),
     }
@@ -325,7 +321,7 @@ fn options(flags: RunFlags, metrics: Metrics, own_namespace: &str) -> Options {
     }
 }
 
-/// The one that was named; else that of the cluster that this process runs in, as the kubelet tells every pod.
+/// Returns the cluster's DNS domain: `named` if set, else the one in `/etc/resolv.conf`, else the default.
 fn domain(named: Option<String>) -> String {
     if let Some(named) = named.filter(|named| !named.is_empty()) {
         return named;

@@ -1,28 +1,28 @@
-//! The moment to which somebody goes back.
+//! Parses the target of a point-in-time recovery: an etcd revision or a timestamp.
 //!
-//! Owns: how it is written: a revision of etcd, or a time.
-//! Always holds: a time without a zone is refused: two people would read two times.
+//! Invariants: a timestamp without a time zone is rejected as ambiguous.
 
 use std::{fmt, str::FromStr};
 
 use jiff::Timestamp;
 
-/// Before a moment, where else the name of an EtcdBackup stands: none has it in its name.
+/// Precedes a restore target where an EtcdBackup name is otherwise expected. Object names cannot contain it.
 pub(crate) const MARK: char = '@';
 
-/// A moment in the life of a cluster.
+/// The target of a point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// Everything up to this revision.
+    /// Restore all writes up to this etcd revision.
     Revision(i64),
-    /// Everything that had happened by then.
+    /// Restore all writes up to this time.
     Time(Timestamp),
 }
 
-/// A text that names none.
+/// Error for text that is neither a revision nor a timestamp with a time zone.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is neither a revision of etcd, such as 812344, nor a time with its zone, such as 2026-12-20T10:03:00Z"
+    "{0:?} is neither an etcd revision, such as 812344, nor a timestamp with a time zone, such \
+     as 2026-12-20T10:03:00Z"
 )]
 pub struct NoMoment(String);
 

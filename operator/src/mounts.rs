@@ -1,10 +1,10 @@
-//! Where a member's container mounts its volumes.
+//! Mount paths in a member's container.
 
-/// Where the member's volume is mounted.
+/// Mount path of the member's data volume.
 pub const DATA_MOUNT: &str = "/var/lib/etcd";
-/// Where the members' configuration files are mounted.
+/// Mount path of the members' configuration files.
 pub const CONFIG_MOUNT: &str = "/etc/etcd";
-/// Where the members' certificate is mounted.
+/// Mount path of the members' certificate.
 pub const TLS_MOUNT: &str = "/etc/etcd-tls";
-/// Where the CA bundle that members trust is mounted.
+/// Mount path of the CA bundle that members trust.
 pub const AUTHORITIES_MOUNT: &str = "/etc/etcd-authorities";

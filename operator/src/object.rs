@@ -1,6 +1,4 @@
-//! Objects of Kubernetes, of whatever kind.
-//!
-//! Owns: what a kind has to be for the operator to read and write it.
+//! Trait bounds shared by the Kubernetes resource types that the operator reads and writes.
 
 use std::fmt::Debug;
 
@@ -8,7 +6,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// A kind of objects that live in namespaces.
+/// A namespaced Kubernetes resource type that the operator can read and write.
 pub(crate) trait Namespaced:
     Resource<Scope = NamespaceResourceScope, DynamicType = ()>
     + Serialize

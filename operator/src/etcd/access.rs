@@ -1,7 +1,6 @@
-//! etcd's users and roles, as one member tells and changes them.
+//! Client calls for etcd's Auth service: users, roles and permissions.
 //!
-//! Owns: the calls of its Auth service, and what a permission is.
-//! Always holds: a user is known by the name in its certificate, and has no password.
+//! Invariants: users are identified by the name in their client certificate and have no password.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,27 +12,27 @@ use etcd_client::{PermissionType, RoleRevokePermissionOptions, UserAddOptions};
 use super::{CallFailed, MemberClient, QUORUM_DEADLINE, within};
 use crate::api::Access;
 
-/// Keys from the first on, up to but not including the second: an empty one stands for the first key alone, and a zero
-/// byte for all that follow.
+/// An etcd key range `[first, end)`. An empty `end` means the single key `first`; a zero byte means all keys from
+/// `first` on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Keys {
-    /// The first key.
+    /// The first key of the range, inclusive.
     pub first: Vec<u8>,
-    /// The end.
+    /// The end of the range, exclusive.
     pub end: Vec<u8>,
 }
 
 impl Keys {
-    /// This key alone.
+    /// Returns the range that contains only `key`.
     #[must_use]
     pub fn one(key: &str) -> Self {
         Self { first: key.into(), end: Vec::new() }
     }
 
-    /// All keys that begin like this.
+    /// Returns the range of all keys with this prefix.
     #[must_use]
     pub fn starting_with(prefix: &str) -> Self {
-        // No key is empty, and etcd takes none for the first one.
+        // Keys are never empty, and etcd rejects an empty range start.
         let first = if prefix.is_empty() { "\0" } else { prefix };
         let mut end = prefix.as_bytes().to_vec();
         while end.pop_if(|last| *last == u8::MAX).is_some() {}
@@ -45,39 +44,34 @@ impl Keys {
     }
 }
 
-/// What somebody may do, by keys.
+/// The access that a role grants, by key range.
 pub type Permissions = BTreeMap<Keys, Access>;
 
-/// One change of who may do what.
+/// A single change to etcd's users, roles or authentication setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessChange {
-    /// A role without permissions.
+    /// Adds a role without permissions.
     AddRole(String),
-    /// The role goes, and everybody loses what it gave.
+    /// Deletes a role, which revokes it from all users.
     DeleteRole(String),
-    /// The role gives access to these keys, in place of another kind of access to the same.
+    /// Grants a role access to a key range, replacing any existing permission for the same range.
     Grant(String, Keys, Access),
-    /// It does not any more.
+    /// Revokes a role's permission for a key range.
     Revoke(String, Keys),
-    /// A user without a password.
+    /// Adds a user without a password.
     AddUser(String),
-    /// The user goes.
+    /// Deletes a user.
     DeleteUser(String),
-    /// The user gets the role.
-    GiveRole {
-        /// The user.
-        user: String,
-        /// The role.
-        role: String,
-    },
-    /// etcd asks everybody who he is.
+    /// Grants a role to a user.
+    GiveRole { user: String, role: String },
+    /// Enables authentication.
     Enable,
-    /// It asks nobody.
+    /// Disables authentication.
     Disable,
 }
 
 impl AccessChange {
-    /// Whether somebody loses access by it.
+    /// Whether this change deletes a role or user, revokes a permission, or disables authentication.
     pub(crate) fn takes_access(&self) -> bool {
         matches!(self, Self::DeleteRole(_) | Self::Revoke(..) | Self::DeleteUser(_) | Self::Disable)
     }
@@ -99,10 +93,10 @@ impl fmt::Display for AccessChange {
     }
 }
 
-/// Nobody has this name: etcd takes no empty one.
+/// User name and password for a login that is meant to fail. etcd rejects an empty name.
 const NOBODY: &str = "?";
 
-/// What it tells of authentication that a login has failed. Every call may fail for other reasons too.
+/// Infers from a failed login whether authentication is enabled. Returns unrelated failures as errors.
 fn asks_for_logins(failed: CallFailed) -> Result<bool, CallFailed> {
     let CallFailed::Refused { message, .. } = &failed else {
         return Err(failed);
@@ -117,8 +111,8 @@ fn asks_for_logins(failed: CallFailed) -> Result<bool, CallFailed> {
 }
 
 impl MemberClient {
-    /// Whether etcd asks everybody who he is. The client library cannot ask for that, so a login is tried that fails
-    /// either way.
+    /// Whether etcd authentication is enabled. `etcd-client` has no `AuthStatus` call, so this attempts a login and
+    /// inspects the error.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -141,7 +135,7 @@ impl MemberClient {
         Ok(listed.roles().to_vec())
     }
 
-    /// What a role gives access to.
+    /// Returns the permissions of a role.
     ///
     /// # Errors
     /// See [`CallFailed`].
@@ -181,8 +175,8 @@ impl MemberClient {
         Ok(found.roles().iter().cloned().collect())
     }
 
-    /// Changes who may do what. Writes of others that etcd has just taken may fail by it ("revision of auth store is
-    /// old"), so nothing is changed that is as it should be.
+    /// Applies a change to users, roles or authentication. Any change can fail other clients' in-flight writes
+    /// ("revision of auth store is old"), so callers must skip changes that are not needed.
     ///
     /// # Errors
     /// See [`CallFailed`].

@@ -1,63 +1,62 @@
-//! Why a call to a member was not done.
+//! Classifies the errors of calls to an etcd member.
 //!
-//! Owns: what etcd's refusals mean.
-//! Always holds: an answer that did not come is no refusal: what was asked may have happened.
+//! Invariants: a timeout is not a rejection; the request may still have been applied.
 
 use std::time::Duration;
 
 use tonic::Code;
 
-/// What a member says to whoever has no login, in words for people.
-pub const WANTS_LOGIN: &str = "etcd's authentication is switched on, and the operator has no login";
+/// User-facing message for calls that etcd rejects because authentication is enabled.
+pub const WANTS_LOGIN: &str = "etcd authentication is enabled, and the operator has no credentials";
 
-/// Why a call was not done. Texts and codes: etcd's `api/v3rpc/rpctypes/error.go`, measured on
+/// Error from a call to an etcd member. Messages and codes are from etcd's `api/v3rpc/rpctypes/error.go`, verified on
 /// 3.5 and 3.6.
 #[derive(Debug, thiserror::Error)]
 pub enum CallFailed {
-    /// A voter is down or connected for less than five seconds.
-    #[error("etcd refuses for now: a voter is down, or was started less than 5 s ago")]
+    /// A voter is down or has been connected for less than five seconds.
+    #[error("etcd rejected the change for now: a voter is down or started less than 5 s ago")]
     UnhealthyCluster,
-    /// There are as many learners as allowed.
-    #[error("etcd refuses: there are as many learners as it allows at once")]
+    /// The cluster already has the maximum number of learners.
+    #[error("etcd rejected the change: the cluster already has the maximum number of learners")]
     TooManyLearners,
-    /// A voter is in the membership that has never started.
-    #[error("etcd refuses: a member has not started yet")]
+    /// The membership includes a voter that has never started.
+    #[error("etcd rejected the change: a member has not started yet")]
     NotEnoughStarted,
-    /// The learner is behind.
-    #[error("etcd refuses for now: the learner is not in sync with the leader")]
+    /// The learner has not caught up with the leader.
+    #[error("etcd rejected the promotion for now: the learner is not in sync with the leader")]
     LearnerNotReady,
-    /// Promoting what is a voter already.
-    #[error("the member is a voter already")]
+    /// The member to promote is already a voter.
+    #[error("the member is already a voter")]
     NotALearner,
-    /// Adding what is there already.
-    #[error("the peer URL is in the membership already")]
+    /// A member with this peer URL already exists.
+    #[error("a member with this peer URL already exists")]
     PeerUrlExists,
-    /// Removing or promoting what is not there.
+    /// The member to remove or promote does not exist.
     #[error("the member is not in the membership")]
     MemberNotFound,
-    /// The member that was asked is leaving. A removal asked of the leader itself ends like this,
-    /// and it did happen.
-    #[error("the member that was asked is shutting down")]
+    /// The called member is shutting down. A leader that is asked to remove itself returns this even though the removal
+    /// succeeded.
+    #[error("the member that received the request is shutting down")]
     Stopped,
-    /// The revision that was asked for is no longer there.
+    /// The requested revision has been compacted.
     #[error("the revision has been compacted")]
     Compacted,
-    /// Authentication is on. Whoever is refused a read was told so by a majority: etcd looks at who asks
-    /// only after the read has been agreed on (`Range` in its `v3_server.go`).
+    /// Authentication is enabled and the call was denied. A denied read still proves quorum: etcd checks permissions
+    /// only after the linearizable read is confirmed (`Range` in `v3_server.go`).
     #[error("{WANTS_LOGIN}")]
     WantsLogin,
-    /// No leader, another one since the call, or the answer took too long: what was asked may have happened or not.
+    /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
     #[error("timed out after {0:?}, outcome unknown")]
     Undecided(Duration),
     /// Could not reach the member.
     #[error("member cannot be reached")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// Anything else.
+    /// Any other error that etcd returned.
     #[error("etcd answered {code:?}: {message}")]
     Refused {
         /// gRPC code.
         code: Code,
-        /// etcd's words.
+        /// etcd's error message.
         message: String,
     },
 }

@@ -1,10 +1,9 @@
-//! Fields and items that somebody has added to the pod template by hand, and ports of Services.
+//! Removes fields and list items that were added manually to the pod template or to a Service's ports.
 //!
-//! Owns: finding them, and taking them out.
-//! Always holds: what the API server and admission webhooks add stays: as a dry run, it is asked what such a StatefulSet
-//! looks like when it is made. An apply takes back only what was applied, and cannot state that a field is not there
-//! (Kubernetes documentation, "Server-Side Apply"), so these are removed by name. Metadata is left alone: `kubectl rollout
-//! restart` writes an annotation there, and so do others.
+//! Server-side apply removes only what it applied earlier and cannot declare a field absent (Kubernetes documentation,
+//! "Server-Side Apply"), so these are removed with a merge patch. Fields added by the API server or by admission
+//! webhooks are kept; a dry-run create identifies them. Metadata is ignored, because `kubectl rollout restart` and
+//! other tools write annotations there.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::{
@@ -19,7 +18,7 @@ use crate::{
     resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH},
 };
 
-/// What the API server writes where nothing is said. For a default that is not here, it is asked in vain.
+/// Defaults that the API server fills in. A default missing from this list only costs an unnecessary dry run.
 const DEFAULTS: [(&str, &str); 14] = [
     ("apiVersion", r#""v1""#),
     ("defaultMode", "420"),
@@ -37,7 +36,7 @@ const DEFAULTS: [(&str, &str); 14] = [
     ("resources", "{}"),
 ];
 
-/// The part of an object to which nobody else is to add anything: a pod template, or the ports of a Service.
+/// Returns the part of an object that only the operator may extend: the pod spec, or the ports of a Service.
 fn part(object: &Value) -> Value {
     match &object["spec"]["template"]["spec"] {
         Value::Null => json!({"ports": object["spec"]["ports"]}),
@@ -46,7 +45,8 @@ fn part(object: &Value) -> Value {
 }
 
 impl Executor<'_> {
-    /// Takes them out of an object that says all that it should. Whether there were none.
+    /// Removes manual additions from an object that otherwise matches `wanted`. Returns `true` if there is nothing to
+    /// remove, or if a webhook adds them back.
     pub(super) async fn take_out_additions<K>(
         &self,
         live: &K,
@@ -68,7 +68,7 @@ impl Executor<'_> {
             return Ok(true);
         };
         let is_template = !wanted["spec"]["template"].is_null();
-        // Others may say more of a port than we do.
+        // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
         let without = if is_template { without_additions } else { drift::without_added_items };
         let Some(change) = change(&has, &without(&has, &usual)) else {
             return Ok(true);
@@ -86,7 +86,7 @@ impl Executor<'_> {
         };
         let patched = part(&json!(patched));
         self.note_taken_out(&has, &patched, is_template);
-        // Something adds them to each change, and would do so for ever.
+        // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
         let is_by_rule = without(&patched, &usual) != patched;
         if is_by_rule {
             self.memory.adds_by_rule(self.cluster, object, &patched);
@@ -94,8 +94,8 @@ impl Executor<'_> {
         Ok(is_by_rule)
     }
 
-    /// Writes lists whole in which an apply leaves a port whose number was edited, and is refused then, since it has the
-    /// name of ours.
+    /// Replaces the Service's ports or the template's containers with a merge patch. Needed after a port number was
+    /// edited manually: an apply would keep that port and be rejected for its duplicate name.
     pub(super) async fn write_ports<K>(&self, live: &K, wanted: &Value) -> kube::Result<K>
     where
         K: Namespaced,
@@ -109,7 +109,8 @@ impl Executor<'_> {
         self.objects::<K>().patch(&name, &params, &patch).await
     }
 
-    /// An apply replaces this map whole. Where the spec is as it was, somebody else had added the keys that go.
+    /// Records the `nodeSelector` keys that an apply removes, since it replaces the whole map. If the template hash is
+    /// unchanged, those keys were added manually.
     pub(super) fn note_nodes(&self, live: &StatefulSet, wanted: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
@@ -126,12 +127,12 @@ impl Executor<'_> {
         let mut gone = Vec::new();
         removed(before, now, "", &mut gone);
         if is_template && !gone.is_empty() {
-            // There is one StatefulSet, and one change of it at a time.
+            // A cluster has one StatefulSet, changed once per reconcile, so the cell is set at most once.
             let _ = self.taken_out.set(gone);
         }
     }
 
-    /// The object as it would be made now; None where nobody tells.
+    /// Returns the object as the API server would create it, using a dry run. `None` if the request fails.
     async fn as_made<K: Namespaced>(&self, wanted: &Value) -> Option<Value> {
         let mut another = wanted.clone();
         let metadata = another["metadata"].as_object_mut()?;
@@ -144,7 +145,7 @@ impl Executor<'_> {
     }
 }
 
-/// Whether there are fields beside those that are wanted, and the usual defaults.
+/// Whether `has` contains fields or list items that are neither in `wanted` nor known defaults.
 fn says_more(has: &Value, wanted: &Value) -> bool {
     match (has, wanted) {
         (Value::Object(has), Value::Object(wanted)) => has.iter().any(|(key, value)| match wanted
@@ -167,7 +168,7 @@ fn is_default(key: &str, value: &Value) -> bool {
     DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
 }
 
-/// The same with no fields, and no items of keyed lists, but those that are usual.
+/// Returns `has` without the fields and keyed list items that `usual` lacks.
 fn without_additions(has: &Value, usual: &Value) -> Value {
     match (has, usual) {
         (Value::Object(has), Value::Object(usual)) => {
@@ -192,7 +193,8 @@ fn without_additions(has: &Value, usual: &Value) -> Value {
     }
 }
 
-/// Names of what one has and the other has not, such as `tolerations` and `containers.etcd.env.DEBUG`.
+/// Appends to `gone` the paths that are in `has` but not in `kept`, such as `tolerations` or
+/// `containers.etcd.env.DEBUG`.
 fn removed(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
     let name = |item: &Value| {
         let keys = ["name", "mountPath", "ip", "containerPort", "topologyKey"];
@@ -223,7 +225,7 @@ fn removed(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
     }
 }
 
-/// The merge patch that makes one of the other (RFC 7386): lists are in it whole.
+/// Returns the JSON merge patch (RFC 7386) from `from` to `to`, or `None` if they are equal. Lists are replaced whole.
 fn change(from: &Value, to: &Value) -> Option<Value> {
     match (from, to) {
         _ if from == to => None,
@@ -252,7 +254,7 @@ mod tests {
             "containers": [{"name": "etcd", "imagePullPolicy": "IfNotPresent"}, {"name": "proxy"}],
             "dnsPolicy": "ClusterFirst", "hostAliases": [{"ip": "10.0.0.1"}],
         });
-        assert!(says_more(&usual, &wanted), "a webhook has a say");
+        assert!(says_more(&usual, &wanted), "fields added by a webhook count as extra");
         assert_eq!(change(&usual, &without_additions(&usual, &usual)), None);
         let mut edited = usual.clone();
         edited["hostNetwork"] = json!(true);

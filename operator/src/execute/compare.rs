@@ -1,7 +1,6 @@
-//! Comparing a cluster that was made for a drill with what was backed up.
+//! Verifies a drill (restore test) by comparing the restored cluster's key hash with the hash recorded in the backup.
 //!
-//! Owns: the hash of all keys, as the backup has it and as the restored member tells it.
-//! Always holds: what could not be compared is no fault of the backup, and is told.
+//! Invariants: an inconclusive comparison is reported, but does not fail the drill.
 
 use kube::Api;
 use tonic::Code;
@@ -16,22 +15,24 @@ use crate::{
     observe::Observed,
 };
 
-/// How a restored cluster compares with what was backed up.
+/// Result of comparing a restored cluster with its backup.
 #[derive(Debug, PartialEq, Eq)]
 enum Compared {
-    /// It has all keys as they were.
+    /// The key hashes match.
     Same,
-    /// It has not.
+    /// The restored data differs from the backup. Holds the explanation.
     Differs(String),
-    /// Nobody can tell.
+    /// The comparison was inconclusive. Holds the reason.
     Unknown(String),
 }
 
 const SERVES: &str = "etcd serves the restored backup";
-const COMPACTED: &str = "etcd serves the restored backup, and whether it has the same keys could not be compared, since history was compacted while it was backed up";
+const COMPACTED: &str = "etcd serves the restored backup, but its keys could not be compared because history was \
+     compacted during the backup";
 
 impl Executor<'_> {
-    /// What the status of such a cluster says of its backup. What was not answered is asked again at the next look.
+    /// Compares the drill cluster with its backup and returns the drill status. Returns `None` after a transient
+    /// failure; the next reconcile retries.
     pub(super) async fn compare_drill(
         &self,
         observed: &Observed,
@@ -39,9 +40,11 @@ impl Executor<'_> {
     ) -> Option<DrillStatus> {
         let cluster = &self.desired.identity.name;
         let found = self.compare(observed, backup).await;
-        let found = found.inspect_err(|why| debug!(cluster, backup, why, "not compared yet"));
+        let found = found.inspect_err(|why| {
+            debug!(cluster, backup, why, "cannot compare the drill with its backup yet")
+        });
         let found = found.ok()?;
-        info!(cluster, backup, ?found, "compared");
+        info!(cluster, backup, ?found, "compared the drill with its backup");
         let result = match found {
             Compared::Same => Ok(None),
             Compared::Unknown(why) => Ok(Some(why)),
@@ -50,17 +53,18 @@ impl Executor<'_> {
         Some(drilled(DrillStatus::default(), backup, result, self.backend.clock.now()))
     }
 
-    /// Whether the restored cluster has everything as it was backed up.
+    /// Compares the restored cluster's key hash with the one in the EtcdBackup's status.
     async fn compare(&self, observed: &Observed, backup: &str) -> Result<Compared, String> {
         let backups: Api<EtcdBackup> = self.objects();
         let found = backups.get_opt(backup).await;
         let status = found.map_err(|error| chain(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(Compared::Unknown(format!(
-                "{SERVES}, and EtcdBackup {backup} is gone, and with it what to compare with"
+                "{SERVES}, but its keys could not be compared because EtcdBackup {backup} no \
+                 longer exists"
             )));
         };
-        let (pod, _) = *observed.answering_voters().first().ok_or("nobody answers")?;
+        let (pod, _) = *observed.answering_voters().first().ok_or("no voter is responding")?;
         let dial = self.backend.etcd.as_ref();
         let member = self.connections.to(dial, pod).await?;
         let compacted = status.and_then(|it| it.compact_revision);
@@ -68,12 +72,12 @@ impl Executor<'_> {
             Ok(restored) => restored,
             Err(CallFailed::Compacted) => return Ok(Compared::Unknown(COMPACTED.to_owned())),
             Err(CallFailed::Undecided(after)) => {
-                let why = format!("{SERVES}, and comparing its keys took longer than {after:?}");
+                let why = format!("{SERVES}, but comparing its keys timed out after {after:?}");
                 return Ok(Compared::Unknown(why));
             }
             Err(refused @ CallFailed::Refused { code: Code::OutOfRange, .. }) => {
                 return Ok(Compared::Differs(format!(
-                    "{backup} lacks revision {revision}: {refused}"
+                    "backup {backup} does not contain revision {revision}: {refused}"
                 )));
             }
             Err(failed) => return Err(chain(&failed)),
@@ -91,8 +95,8 @@ impl Executor<'_> {
     }
 }
 
-/// The hash where history is compacted as far as it was when the backup was made. Who got there from an earlier backup has
-/// more of it. etcd keeps a hash in mind that it was asked for, so this comes first.
+/// Compacts to the backup's compact revision, then hashes the keys at `revision`. A cluster restored from an earlier
+/// backup has more history, and etcd caches hashes, so the compaction must come first.
 async fn hash_at(
     member: &MemberClient,
     revision: i64,

@@ -1,8 +1,6 @@
-//! The second look right before a step that cannot be taken back.
+//! Rechecks preconditions immediately before an irreversible step. The planner decides which ones apply.
 //!
-//! Owns: how each question is asked, and what speaks against the step.
-//! Always holds: it is read from the API server itself, since caches lag.
-//! Deliberately does not know: when a question matters; the plan does.
+//! Invariants: objects are read directly from the API server, because caches may be stale.
 
 use std::time::Duration;
 
@@ -23,14 +21,14 @@ use crate::{
     resources::FIELD_MANAGER,
 };
 
-/// What was seen of members is good for this long.
+/// How long an observation of the members stays valid before it must be repeated.
 const LOOK_LASTS: Duration = Duration::from_millis(500);
 
 impl Executor<'_> {
-    /// Asks until something speaks against the step. What members were seen to do is as old as `since`.
+    /// Checks the preconditions in order and stops at the first that fails. `since` is when the members were observed.
     ///
     /// # Errors
-    /// When the API server does not tell, or would not make what comes after the step.
+    /// If an API request fails, or if the API server would reject the replacement pod.
     pub async fn ask_all(
         &self,
         questions: impl IntoIterator<Item = Question>,
@@ -70,8 +68,8 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    /// What speaks against removing a healthy member is asked anew each time, and twice where the answers are old by the
-    /// time they are read: this process may have stood still, and the user gone on.
+    /// Rechecks the spec and the remaining members' PVCs before a scale-down. Repeats the check once if it was slow:
+    /// this process may have been paused while the user changed something.
     async fn confirm_shrink(&self, leaving: u64, observed: &Observed) -> Result<(), NotNow> {
         let ask = async || {
             tokio::try_join!(self.confirm_copies(leaving, observed), self.confirm_size()).map(drop)
@@ -84,8 +82,7 @@ impl Executor<'_> {
         ask().await
     }
 
-    /// No member's data may go with its pod when all are stopped: somebody may have deleted a claim, and the caches not
-    /// show it yet.
+    /// Checks that no member's PVC has been deleted before all pods are stopped. The cache may not show a deletion yet.
     async fn confirm_volumes(&self, observed: &Observed) -> Result<(), NotNow> {
         let members = observed.status.members.iter();
         let identity = &self.desired.identity;
@@ -100,8 +97,8 @@ impl Executor<'_> {
         }
     }
 
-    /// The others keep the data of the one that leaves; somebody may have deleted a claim of theirs, and
-    /// an operator that has just started may have been told the past.
+    /// Checks that the remaining members keep their PVCs when member `leaving` is removed. A newly started operator's
+    /// cache may miss a deletion.
     async fn confirm_copies(&self, leaving: u64, observed: &Observed) -> Result<(), NotNow> {
         let identity = &self.desired.identity;
         let members = observed.membership.members().unwrap_or_default().iter();
@@ -122,12 +119,12 @@ impl Executor<'_> {
         for ordinal in members {
             let seen = observed.claims.get(&ordinal);
             if seen.is_some_and(|seen| seen.terminating) {
-                // That was planned with.
+                // The planner already accounted for this deletion.
                 continue;
             }
             let name = identity.claim(ordinal);
             let live = claims.iter().find(|claim| claim.name_any() == name);
-            // One that lacks our label is asked for by its name.
+            // A PVC without the operator's label is missing from the list, so get it by name.
             let keeps = match (seen, live) {
                 (Some(seen), Some(live)) => is_kept(live, &seen.uid),
                 _ => self.keeps_its_volume(ordinal, observed).await,
@@ -139,10 +136,11 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// The evidence for a loss lies in a pod and a volume; both must still be the ones that were seen. What
-    /// a member said when it ended counts only while its pod has not changed since: it may run again.
-    /// That no node can mount a volume is read from the volume and the nodes themselves: the scheduler's
-    /// words are the same for a zone that has no node for the moment.
+    /// Checks that the pod and PVC that showed the data loss are still the observed ones.
+    ///
+    /// A termination message counts only if the pod is unchanged, because the member may be running again. Whether a
+    /// volume is unreachable is read from the PV and the nodes, because the scheduler reports the same message for a
+    /// zone that only temporarily has no node.
     async fn confirm_loss(
         &self,
         ordinal: u32,
@@ -178,8 +176,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// A member goes, or is restarted, since the others were well when they were looked at. Where the API server has
-    /// taken its time since, they are asked again.
+    /// Checks that all voters except `leaving` still see a leader. Skipped if the observation at `since` is still
+    /// recent.
     async fn confirm_all_but(
         &self,
         since: Instant,
@@ -199,10 +197,10 @@ impl Executor<'_> {
         if join_all(asked).await.iter().all(Option::is_some) {
             return Ok(());
         }
-        Err(NotNow::Stale("another member"))
+        Err(NotNow::Stale("the state of another member"))
     }
 
-    /// Whether the user's word still names a member that somebody else runs.
+    /// Whether the live `remove-members` annotation still lists this external member.
     async fn is_dismissed(&self, id: u64) -> Result<bool, WriteFailed> {
         let (clusters, name) = (self.objects::<EtcdCluster>(), &self.desired.identity.name);
         let live = clusters.get_opt(name).await;
@@ -228,7 +226,7 @@ impl Executor<'_> {
             && revision.is_none_or(|seen| now.as_deref() == Some(seen))
     }
 
-    /// Who may not read nodes restarts as if all were open.
+    /// Checks that the node is not cordoned. Passes if the node cannot be read, for example without RBAC permission.
     async fn confirm_open(&self, node: String) -> Result<(), NotNow> {
         let nodes: Api<Node> = Api::all(self.backend.kube.clone());
         let is_closed = nodes.get_opt(&node).await.is_ok_and(|found| {
@@ -237,7 +235,7 @@ impl Executor<'_> {
         if is_closed { Err(NotNow::NodeClosed(node)) } else { Ok(()) }
     }
 
-    /// Whether the data of a member outlives its pod: somebody may have deleted the claim a moment ago.
+    /// Whether the member's observed PVC still exists and is not being deleted, so that its data outlives the pod.
     async fn keeps_its_volume(&self, ordinal: u32, observed: &Observed) -> bool {
         let Some(seen) = observed.claims.get(&ordinal) else {
             return true;
@@ -247,8 +245,8 @@ impl Executor<'_> {
         live.ok().flatten().is_some_and(|live| is_kept(&live, &seen.uid))
     }
 
-    /// Answers [`Question::LacksClaim`]. A PVC that the user has recreated, for example from a snapshot, lacks the
-    /// operator's labels and is therefore not in the cache. This adds the labels.
+    /// Whether the member still has no usable PVC. A PVC that the user has recreated, for example from a snapshot,
+    /// lacks the operator's labels and is therefore not in the cache. This adds the labels.
     async fn lacks_claim(&self, ordinal: u32, observed: &Observed) -> Result<bool, WriteFailed> {
         let (identity, claims) = (&self.desired.identity, self.objects::<PersistentVolumeClaim>());
         let name = identity.claim(ordinal);
@@ -272,7 +270,7 @@ impl Executor<'_> {
     }
 }
 
-/// Whether a claim is the one that was seen, and nobody has deleted it.
+/// Whether the PVC has the UID `seen` and is not being deleted.
 fn is_kept(live: &PersistentVolumeClaim, seen: &str) -> bool {
     live.metadata.deletion_timestamp.is_none() && live.uid().as_deref() == Some(seen)
 }

@@ -1,8 +1,7 @@
-//! Making an object that may be there already.
+//! Creates objects that may already exist.
 //!
-//! Owns: what is said to the API server when anything is made, and what an object of the same name means.
-//! Always holds: one that is there is left as it is. Kubernetes answers 409 to a create that met another one on its
-//! quota as well; then nothing was made.
+//! Invariants: an existing object is left unchanged. Only `AlreadyExists` means that it exists: Kubernetes also returns
+//! 409 when concurrent creates conflict on a ResourceQuota, and then nothing was created.
 
 use std::fmt::Debug;
 
@@ -16,11 +15,11 @@ use crate::{
     resources::{FIELD_MANAGER, agent_pod::asking_like_members},
 };
 
-/// Makes an object, and says whether it was missing. It may be there before the caches show it: made by a
-/// StatefulSet, or by an operator that died before it wrote that down.
+/// Creates an object unless it exists, and returns whether it was created. It may exist before the cache shows it, if a
+/// StatefulSet created it or an operator crashed before recording it.
 ///
 /// # Errors
-/// What the API server has against it, other than that the name is taken.
+/// Any API error other than `AlreadyExists`.
 pub(crate) async fn create_missing<K>(objects: &Api<K>, object: &K) -> kube::Result<bool>
 where
     K: Clone + Debug + DeserializeOwned + Serialize,
@@ -34,10 +33,10 @@ where
     }
 }
 
-/// The same for an object as it was rendered.
+/// Like [`create_if_missing`], for an object rendered as JSON.
 ///
 /// # Errors
-/// As for [`create_missing`].
+/// As for [`create_if_missing`].
 pub(crate) async fn create_rendered<K>(objects: &Api<K>, object: Value) -> kube::Result<bool>
 where
     K: Clone + Debug + DeserializeOwned + Serialize,
@@ -46,10 +45,11 @@ where
     create_missing(objects, &object).await
 }
 
-/// The same for a pod that works for a cluster. If it is refused, it asks for no more than members of these resources.
+/// Creates an agent pod unless it exists. If the pod is rejected, retries without the CPU and memory requests that
+/// `members` does not set.
 ///
 /// # Errors
-/// As for [`create_missing`].
+/// As for [`create_if_missing`].
 pub(crate) async fn create_agent(
     pods: &Api<Pod>,
     pod: Value,
@@ -77,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// What comes of a create that is answered 409 for this reason.
+    /// Calls `create_if_missing` against a server that returns 409 with this reason.
     async fn made(reason: &'static str) -> kube::Result<bool> {
         let server = tower::service_fn(move |_: Request<Body>| async move {
             let answer = json!({"status": "Failure", "code": 409, "reason": reason, "message": ""});
@@ -92,10 +92,10 @@ mod tests {
     #[tokio::test]
     async fn only_a_name_that_is_taken_means_that_the_object_is_there() {
         assert!(matches!(made("AlreadyExists").await, Ok(false)));
-        assert!(made("Conflict").await.is_err(), "nothing was made");
+        assert!(made("Conflict").await.is_err(), "a conflict means that nothing was created");
     }
 
-    /// As a LimitRange does with a least amount that is its default as well.
+    /// Mock API server with a LimitRange whose minimum memory request is also its default.
     async fn with_a_least_amount(
         request: Request<Body>,
     ) -> Result<Response<Full<Bytes>>, Infallible> {

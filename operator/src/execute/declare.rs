@@ -1,11 +1,12 @@
-//! The declared objects: written when they differ from what the plan says.
+//! Applies the cluster's Services, PodDisruptionBudget, NetworkPolicy, ConfigMap and StatefulSet, and sets PVC
+//! ownership.
 //!
-//! Owns: Services, the budget, the members' configuration, the StatefulSet, and who owns volumes.
-//! Always holds: an object that says all that it should is not written; names and configuration
-//! come before the pods that need them. Nothing is written for a cluster that has changed or gone
-//! meanwhile: Kubernetes would delete what has no owner, but not the volumes that its pods had got.
-//! While nobody tells the membership, nothing is written on the word of a cache alone. Objects of
-//! somebody else are left as they are.
+//! Invariants:
+//! - An object is written only if it has drifted, and never if it belongs to another owner.
+//! - Services and configuration are written before the pods that need them.
+//! - Nothing is written for an EtcdCluster that has since changed or been deleted: Kubernetes would garbage-collect the
+//!   objects, but not their pods' PVCs.
+//! - While the membership is unknown, the cached ConfigMap is verified against the API server before any write.
 
 use std::{
     collections::BTreeMap,
@@ -43,22 +44,23 @@ use crate::{
     },
 };
 
-/// What the declared objects follow from: the membership, or else the configuration that it had last.
+/// The source of the applied objects' member list: etcd's membership or, if that is unknown, the last written
+/// ConfigMap.
 struct Basis<'a> {
-    /// Whether etcd told the membership.
+    /// Whether the membership was read from etcd.
     is_told: bool,
-    /// The configuration as the caches have it.
+    /// The members' ConfigMap, from the cache.
     config: Option<&'a ConfigMap>,
-    /// Objects that are not ours to write.
+    /// Objects with a conflicting name that the cluster does not own. They are never written.
     strangers: &'a [Stranger],
-    /// Whether the API server has the same one, once it was asked.
+    /// Cached result of checking `config` against the API server.
     is_latest: OnceCell<bool>,
 }
 
-/// Words of the API server for an object that is not there, or not the one that was meant.
+/// Fragment of the API server's error for an apply whose target was deleted or replaced.
 const NO_MORE: &str = "uid mismatch";
 
-/// How the StatefulSet makes volumes: Kubernetes lets nobody change it.
+/// Returns the live StatefulSet's volume claim template, which is immutable.
 fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
     let spec = live.stateful_set.as_ref()?.spec.as_ref()?;
     spec.volume_claim_templates.as_ref()?.first()
@@ -75,11 +77,10 @@ fn fixed_size(live: &LiveObjects) -> Option<&Quantity> {
 }
 
 impl Executor<'_> {
-    /// Brings the declared objects in line: names and configuration first, then the pods that need
-    /// them.
+    /// Applies the objects that have drifted: Services and configuration first, then the StatefulSet.
     ///
     /// # Errors
-    /// [`WriteFailed`]; what was written stays, the next reconcile goes on from there.
+    /// [`WriteFailed`]. Completed writes are kept, and the next reconcile continues from there.
     pub async fn declare(
         &self,
         plan: &Plan,
@@ -105,11 +106,11 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// All that the declared objects follow from, and the versions in which they were seen.
+    /// Hashes all inputs of the applied objects, including the `resourceVersion` of each live object.
     fn picture(&self, plan: &Plan, live: &LiveObjects) -> u64 {
         let mut hasher = DefaultHasher::new();
         SpecVersion::of(self.cluster).hash(&mut hasher);
-        // Not of the spec alone: members may have to trust somebody else.
+        // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
         live.policy.is_some().hash(&mut hasher);
@@ -127,7 +128,7 @@ impl Executor<'_> {
         hasher.finish()
     }
 
-    /// Whether all was as it should be already.
+    /// Applies every object that has drifted. Returns `true` if all were already up to date.
     async fn declare_all(
         &self,
         plan: &Plan,
@@ -138,7 +139,7 @@ impl Executor<'_> {
         let (mut as_is, mut refused) = (true, None);
         for service in [services::peer(desired), services::client(desired)] {
             match self.declare_service(&service, live, basis).await {
-                // What Kubernetes does not take of it is told once everything else is as it should be.
+                // Report a rejected Service only after all other objects have been applied.
                 Err(failed) if failed.refusal().is_some() => refused = Some(failed),
                 declared => as_is &= declared?,
             }
@@ -150,7 +151,7 @@ impl Executor<'_> {
             let config = resources::config_map(desired, files);
             let live = live.config_map.as_ref();
             let data = live.and_then(|config| config.data.as_ref());
-            // A key too many is drift as well: it is the file of a member that is no more.
+            // An extra key is also drift: it is the configuration file of a removed member.
             if data == Some(files) {
                 as_is &= self.apply(live, &config, basis).await?;
             } else {
@@ -178,7 +179,7 @@ impl Executor<'_> {
         let customized = |it: &Service| it.annotations().get(services::CUSTOMIZED).cloned();
         let wanted = service["metadata"]["annotations"][services::CUSTOMIZED].as_str();
         if let Some(live) = live.filter(|it| customized(it).as_deref() != wanted) {
-            // What the user has taken out goes with an apply alone.
+            // Drift detection does not see settings that the user removed from the spec, so force an apply.
             self.write(Some(live), service, basis).await?;
             return Ok(false);
         }
@@ -214,9 +215,10 @@ impl Executor<'_> {
         deleted.await.map(|it| it.is_ok())
     }
 
-    /// A cache that lags may show a cluster that has not begun yet, and a member that is told to begin
-    /// it once more, and has lost its data, would begin an empty one. Or it shows members that have
-    /// left, and pods would be made for them.
+    /// Whether the membership is known, or else the cached ConfigMap matches the API server's.
+    ///
+    /// A stale cache may show a cluster that is not yet bootstrapped, so a member that lost its data could bootstrap an
+    /// empty one. It may also show removed members, and pods would be created for them.
     async fn goes_by_the_latest(&self, basis: &Basis<'_>) -> Result<bool, WriteFailed> {
         if basis.is_told {
             return Ok(true);
@@ -227,7 +229,7 @@ impl Executor<'_> {
             let configs: Api<ConfigMap> = self.objects();
             let config = configs.get_opt(&name).await;
             let config = config.map_err(|source| refused("read", "ConfigMap", name, source))?;
-            // What a deleted cluster of the same name has left says nothing about this one.
+            // Ignore a ConfigMap left by a deleted cluster of the same name.
             let ours = config.filter(|it| observe::is_owned_by(it, owner));
             let cached = basis.config.and_then(ResourceExt::resource_version);
             Ok(ours.and_then(|it| it.resource_version()) == cached)
@@ -235,7 +237,8 @@ impl Executor<'_> {
         basis.is_latest.get_or_try_init(ask).await.copied()
     }
 
-    /// One that is being deleted is left alone: it is made anew once it is gone.
+    /// Applies the StatefulSet and returns `true` if no write was needed. A terminating one is skipped, and recreated
+    /// once it is gone.
     async fn declare_set(
         &self,
         replicas: u32,
@@ -257,7 +260,7 @@ impl Executor<'_> {
         if let Some(template) = claim_template(live) {
             wanted["spec"]["volumeClaimTemplates"] = json!([template]);
         }
-        // Its pods' volumes would outlive it, were its cluster no more.
+        // Confirm that the EtcdCluster still exists, or the new pods' PVCs would be orphaned.
         if set.is_none() && !self.reads_the_same().await? {
             return Ok(false);
         }
@@ -271,8 +274,8 @@ impl Executor<'_> {
         }
     }
 
-    /// A StatefulSet that a newer release has made keeps its template, and so does one whose members wait for their
-    /// window; the number of pods follows the membership all the same.
+    /// Sets the StatefulSet's replicas without changing its pod template. Used if a newer operator release rendered the
+    /// template, or if a change is waiting for a maintenance window.
     async fn scale_set(
         &self,
         set: &StatefulSet,
@@ -280,7 +283,7 @@ impl Executor<'_> {
         basis: &Basis<'_>,
     ) -> Result<bool, WriteFailed> {
         let live = set.spec.as_ref().and_then(|spec| spec.replicas);
-        // What a cluster follows is noted down also while its pods are made as before.
+        // Record the last valid spec even while the pod template stays unchanged.
         let note = self.desired.followed.as_ref();
         let note = note.filter(|_| stateful_set::rendering(set) <= RENDERING);
         let is_noted =
@@ -303,7 +306,8 @@ impl Executor<'_> {
         fixed_size(live).is_some_and(|fixed| quantity::less(fixed, size))
     }
 
-    /// What a new volume is to have: no less than the others, whose database it gets. They do not shrink with the spec.
+    /// Returns the size for a new PVC: at least that of the existing ones, because the new member receives their
+    /// database. PVCs do not shrink with the spec.
     fn volume_size<'a>(
         &'a self,
         others: impl Iterator<Item = &'a PersistentVolumeClaim>,
@@ -312,9 +316,8 @@ impl Executor<'_> {
         sizes.fold(&self.desired.storage_size, quantity::larger)
     }
 
-    /// The StatefulSet takes a claim that is there, so those that it would make too small, or without the
-    /// owner that deletes them, are made before it needs them. Who is no member yet gets none: it would
-    /// be taken for what is left of a predecessor.
+    /// Pre-creates PVCs that the StatefulSet would create too small or without an owner reference; it adopts existing
+    /// ones. Only current members get one, because an early PVC would be mistaken for a removed member's leftover.
     async fn make_claims(
         &self,
         plan: &Plan,
@@ -340,7 +343,8 @@ impl Executor<'_> {
         try_join_all(made).await.map(drop)
     }
 
-    /// With the StorageClass that the others have, if there are others. Whether it was missing.
+    /// Creates a PVC unless it exists, and returns whether it was created. `class` is the existing PVCs' StorageClass,
+    /// if any.
     pub(super) async fn make_claim(
         &self,
         name: String,
@@ -355,20 +359,21 @@ impl Executor<'_> {
         made.map_err(|source| refused("create", "PersistentVolumeClaim", name, source))
     }
 
-    /// Volumes follow the retention policy, whatever else is planned: whoever has it changed may delete
-    /// the cluster in the next moment. To be kept, a claim is written at once. To be deleted, it is left
-    /// alone until it is bound: a write in between makes the volume controller's own write conflict, and
-    /// it tries again only at its next resync, up to 15 s later (seen on Kubernetes 1.34).
+    /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
+    /// because the user may delete the cluster right after changing the policy.
+    ///
+    /// An owner reference is removed immediately, but added only once the PVC is bound: an earlier write conflicts with
+    /// the volume controller's, which retries only at its next resync, up to 15 s later (seen on Kubernetes 1.34).
     ///
     /// # Errors
-    /// [`WriteFailed`]; where Kubernetes refuses it for one claim, once all others are written.
+    /// [`WriteFailed`]. If one PVC update is rejected, the others are still written first.
     pub async fn own_claims(
         &self,
         live: &LiveObjects,
         status: &EtcdClusterStatus,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
-        // What was written last, and not what this look goes by: that may change with what members say.
+        // Use the last written status, not the current observation, which varies with the members' responses.
         let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
         let data_of = |claim: &PersistentVolumeClaim| {
             let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
@@ -393,7 +398,7 @@ impl Executor<'_> {
             let said = claim.annotations().get(DATA_OF).cloned();
             let member = data_of(claim).or_else(|| said.clone());
             let as_is = is_owned == delete && is_marked && member == said;
-            // Of a paused cluster, only that volumes are to be kept.
+            // For a paused cluster, only remove owner references so that volumes are retained.
             let is_left_alone = self.desired.paused && (delete || !is_owned);
             if as_is || may_wait || going || is_left_alone || !self.is_latest().await? {
                 continue;
@@ -413,8 +418,8 @@ impl Executor<'_> {
         refused.map_or(Ok(()), Err)
     }
 
-    /// Takes the owner from a claim that would be deleted with it. Server-side apply leaves one there that the claim was
-    /// created with: it takes back only what was applied (Kubernetes documentation, "Server-Side Apply").
+    /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
+    /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
     async fn disown(&self, claim: &PersistentVolumeClaim) -> Result<(), WriteFailed> {
         let uid = &self.desired.identity.uid;
         let owners = claim.owner_references().iter();
@@ -428,7 +433,7 @@ impl Executor<'_> {
         self.change::<PersistentVolumeClaim>(name, Patch::Merge, change, what).await.map(drop)
     }
 
-    /// Writes what the live object does not say already. Whether it says all of it.
+    /// Applies `wanted` if the live object has drifted from it. Returns `true` if no write was needed.
     async fn apply<K>(
         &self,
         live: Option<&K>,
@@ -443,7 +448,7 @@ impl Executor<'_> {
         if strangers.any(|it| it.kind == K::kind(&()) && *name == it.name) {
             return Ok(true);
         }
-        // An apply leaves items that others have added, however often it is done.
+        // Ignore list items added by other field managers, because an apply never removes them.
         let says_all = |live: &K| {
             let live = json!(live);
             drift::says(&live, wanted)
@@ -475,8 +480,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Server-side apply, skipped when it was done a moment ago and the caches are behind. One that was seen and is
-    /// gone is not made anew: its cluster may be gone too, and a cache has yet to show it.
+    /// Performs a server-side apply, unless the same one was just made and the cache has not caught up. An observed
+    /// object that has since been deleted is not recreated, because its cluster may be gone too.
     async fn put<K>(&self, live: Option<&K>, wanted: &Value) -> Result<(), WriteFailed>
     where
         K: Namespaced,

@@ -1,9 +1,8 @@
-//! Making the cluster of a drill.
+//! Creates the temporary EtcdCluster for a drill (restore test). See [`drill`](crate::backup::drill) for scheduling and
+//! completion.
 //!
-//! Owns: which backup it begins with, and what it has of the cluster whose backup is proven.
-//! Always holds: it has one member, is gone without a trace when it is deleted, and no client of the other one is sent
-//! to it. What was refused is how the drill went; what an API server has against it that is busy will pass.
-//! Deliberately does not know: when a drill is due, and how it ends; see [`drill`](crate::backup::drill).
+//! Invariants: the drill cluster has one member, leaves nothing behind when deleted, and receives no traffic from the
+//! source cluster's clients. A rejected create fails the drill; a transient API error does not.
 
 use kube::{
     Api, Resource, ResourceExt,
@@ -30,10 +29,11 @@ use crate::{
     version::EtcdVersion,
 };
 
-const NOTHING_THERE: &str = "no EtcdBackup of this cluster is there, and with them went what to compare with: make another one";
+const NOTHING_THERE: &str =
+    "this cluster has no completed EtcdBackup to verify a restore against; create a new backup";
 
 impl Executor<'_> {
-    /// Begins a drill with this backup. Returns what the status says of it: at first, what is handed in.
+    /// Starts a drill of `backup` and returns the new drill status, which is `begun` on success.
     pub(super) async fn begin_drill(
         &self,
         backup: &str,
@@ -49,7 +49,7 @@ impl Executor<'_> {
             return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
         }
         there.retain(|it| self.is_complete(it));
-        // Somebody may have deleted the EtcdBackup of the latest.
+        // Fall back to the newest EtcdBackup if the named one has been deleted.
         let named = there.iter().find(|it| it.name_any() == backup);
         let latest =
             || there.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()));
@@ -60,7 +60,8 @@ impl Executor<'_> {
             self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
         if !has_keys && backup.status.as_ref().is_some_and(|it| it.is_encrypted()) {
             let why = format!(
-                "it {WANTS_IDENTITY} spec.backup.identitySecretRef, or take spec.backup.drill out"
+                "the backup {WANTS_IDENTITY} spec.backup.identitySecretRef, or remove \
+                 spec.backup.drill"
             );
             return Ok(failed(&backup.name_any(), why));
         }
@@ -69,7 +70,7 @@ impl Executor<'_> {
         let (name, backup) = (drill.name_any(), backup.name_any());
         match create_missing(&clusters, &drill).await {
             Ok(true) => {
-                info!(cluster = name, backup, "a drill begins");
+                info!(cluster = name, backup, "starting a drill (restore test)");
                 return Ok(begun.clone());
             }
             Ok(false) => {}
@@ -79,25 +80,26 @@ impl Executor<'_> {
             }
             Err(error) => return Err(error),
         }
-        // One that is there already may be one that the cache does not show yet.
+        // The existing cluster may be this drill's own, not yet visible in the cache.
         let there = clusters.get_opt(&name).await?;
         Ok(if there.is_none_or(|it| is_owned_by(&it, &self.desired.identity.uid)) {
             begun.clone()
         } else {
             let why = format!(
-                "an EtcdCluster named {name} is there already, and not for a drill of this one"
+                "an EtcdCluster named {name} already exists and is not a drill of this cluster"
             );
             failed(&backup, why)
         })
     }
 
-    /// Whether it is a backup of this cluster, and complete.
+    /// Whether `backup` is a completed backup of this cluster.
     fn is_complete(&self, backup: &EtcdBackup) -> bool {
         let own = Some(self.desired.identity.full_name());
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
 
-    /// Whether it may have a pod already that the plan has not heard of. That was not told which backup to spare.
+    /// Whether this scheduled backup may already have a pod that the planner has not seen. Such a pod could prune the
+    /// backup that the drill needs.
     fn may_prune(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
             && backup.annotations().contains_key(SCHEDULED)
@@ -105,7 +107,7 @@ impl Executor<'_> {
     }
 }
 
-/// A cluster that is to prove this backup of another one, and is like that otherwise.
+/// Builds a single-member copy of the cluster `of` that bootstraps from `backup`.
 fn drill_cluster(
     of: &EtcdCluster,
     desired: &Desired,
@@ -114,17 +116,17 @@ fn drill_cluster(
 ) -> EtcdCluster {
     let mut spec = of.spec.clone();
     spec.size = 1;
-    // What is wanted and refused does not run.
+    // Use the version in effect, because the one in the spec may have been rejected.
     let (version, image) = match later_minor(backup, desired.version) {
         Some(later) => (later, repository(&desired.image)),
         None => (desired.version, desired.image.as_str()),
     };
     spec.version = version.to_string();
     spec.image = image.to_owned();
-    // It begins with the defaults of today, and has to hold what this one has.
+    // A new cluster gets the current defaults, so set the quota explicitly to fit the source's data.
     spec.options.quota_backend_bytes = Some(desired.options.quota());
     spec.storage.retention_policy = RetentionPolicy::Delete;
-    // What is wanted of volumes and refused is not what they have.
+    // Use the actual volume size and class, because a change in the spec may have been rejected.
     let has = observed.status.volume_size.as_ref();
     if let Some(has) = has.filter(|has| quantity::less(&spec.storage.size, has)) {
         spec.storage.size = has.clone();
@@ -137,11 +139,11 @@ fn drill_cluster(
     without_publishers(&mut spec.pod_template);
     let status = backup.status.as_ref();
     if status.is_some_and(|it| it.authentication == Some(true)) {
-        // Since then, this one may have done without.
+        // The backup has authentication enabled, even if the source cluster has since disabled it.
         let tls = spec.tls.get_or_insert_default();
         (tls.mode, tls.client_certificates) = (TlsMode::Required, true);
     }
-    // The user's certificate has the names of this cluster.
+    // A user-supplied certificate is valid only for the source cluster's DNS names.
     if let Some(tls) = &mut spec.tls {
         (tls.secret_ref, tls.issuer_ref) = (None, None);
         tls.dns_names.clear();
@@ -158,16 +160,17 @@ fn drill_cluster(
     drill
 }
 
-/// What made the backup, where the cluster has gone back behind that since: etcd cannot read it there.
+/// Returns the backup's etcd version if it is too new for `than` to read, as after a downgrade.
 fn later_minor(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
     than.reads_backup_of(made).err().map(|it| it.made)
 }
 
-/// The user's labels are there to be selected by Services, budgets and policies of the user, and clients are not to be
-/// sent here. Without them, what keeps members apart would say nothing, or keep this one from every node.
+/// Removes the user's labels, so that the user's Services, PodDisruptionBudgets and NetworkPolicies do not select the
+/// drill pod. Also removes pod affinity and spread rules, which would then be meaningless or make the pod
+/// unschedulable.
 fn without_labels(template: &mut PodTemplate) {
-    // A mesh that is kept out of members by a label is kept out of this one.
+    // Keep the labels that opt pods out of a service mesh.
     template.metadata.labels.retain(|key, _| is_mesh_label(key));
     template.topology_spread_constraints = None;
     if let Some(affinity) = &mut template.affinity {
@@ -175,9 +178,9 @@ fn without_labels(template: &mut PodTemplate) {
     }
 }
 
-/// Removes what may expose the drill's member as one of the real cluster: the node's network, and sidecars and lifecycle hooks,
-/// which may register it somewhere. Readiness gates go too, because only a published pod may pass them. Ordinary init containers
-/// stay, because etcd may depend on them.
+/// Removes settings that may expose the drill pod as a member of the source cluster: host networking, and sidecars and
+/// lifecycle hooks, which may register it externally. Also removes readiness gates, which may need that registration.
+/// Ordinary init containers stay, because etcd may depend on them.
 fn without_publishers(template: &mut PodTemplate) {
     let spec = &mut template.spec;
     spec.remove("hostNetwork");

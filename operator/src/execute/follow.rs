@@ -1,7 +1,5 @@
-//! Making the pod that stores every write.
-//!
-//! Owns: what it is made from, as far as only the operator knows.
-//! Always holds: one that is there is left as it is.
+//! Creates the log archiver pod, which stores every write for point-in-time recovery. An existing pod is left
+//! unchanged.
 
 use serde_json::Value;
 use tracing::info;
@@ -17,7 +15,7 @@ use crate::{
 };
 
 impl Executor<'_> {
-    /// The pod as it should be, where there should be one and the operator knows its own image.
+    /// Renders the log archiver pod. Returns `None` if none is needed or the operator's image is unknown.
     pub(crate) fn follower(&self, observed: &Observed) -> Option<Value> {
         let mut endpoints = observed.status.endpoints.iter();
         let source = FollowSource {
@@ -44,7 +42,11 @@ impl Executor<'_> {
         }
         if created? {
             let identity = &self.desired.identity;
-            info!(cluster = identity.name, pod = follow_pod_name(identity), "storing every write");
+            info!(
+                cluster = identity.name,
+                pod = follow_pod_name(identity),
+                "created the log archiver pod"
+            );
         }
         Ok(())
     }

@@ -1,8 +1,7 @@
-//! What became of a plan.
+//! Results and errors of executing a plan.
 //!
-//! Owns: how an action ended, and the words for why it was not done.
-//! Always holds: what etcd or a second look refuses is an outcome and is tried again; only what
-//! Kubernetes does not take is a failure of the reconcile.
+//! Invariants: an etcd error or a failed precondition defers the action, which is retried. Only a failed Kubernetes
+//! request fails the reconcile.
 
 use crate::{
     causes::refusal_of,
@@ -11,64 +10,63 @@ use crate::{
     plan::{Action, Waiting},
 };
 
-/// What became of the plan's action.
+/// Result of executing the plan's action.
 #[derive(Debug)]
 pub enum Outcome {
-    /// There was nothing to do.
+    /// The plan had no action.
     Nothing,
-    /// Done.
+    /// The action succeeded.
     Done(Action),
-    /// etcd, or a second look, said not now. It is tried again.
-    NotNow {
-        /// What was tried.
-        action: Action,
-        /// Why not.
-        why: NotNow,
-    },
+    /// The action was deferred, for example by an etcd error or a failed precondition, and will be retried.
+    NotNow { action: Action, why: NotNow },
 }
 
-/// Why an action was not done.
+/// The reason why an action was deferred.
 #[derive(Debug, thiserror::Error)]
 pub enum NotNow {
-    /// etcd refused or did not answer.
+    /// etcd rejected the call or did not respond.
     #[error(transparent)]
     Etcd(#[from] CallFailed),
-    /// Another operator may be acting already.
+    /// This operator no longer holds the leader election Lease.
     #[error(transparent)]
     NotLeading(#[from] NotLeading),
-    /// No member to ask.
-    #[error("no member can be asked: {0}")]
+    /// No voter is reachable.
+    #[error("no member is reachable: {0}")]
     NobodyToAsk(String),
-    /// The StorageClass, or the API server, refused a larger volume.
+    /// The StorageClass or the API server rejected the volume expansion.
     #[error(
-        "Kubernetes refuses: {0}; use a StorageClass with allowVolumeExpansion: true, or set spec.storage.size back to status.volumeSize"
+        "Kubernetes rejected the volume expansion: {0}; use a StorageClass with \
+         allowVolumeExpansion: true, or set spec.storage.size back to status.volumeSize"
     )]
     VolumeNotGrown(String),
-    /// Nothing shows that the machine with the volume is gone for good.
+    /// The volume is unreachable, but there is no proof that its node is permanently gone.
     #[error(
-        "no node can mount the volume now, and it may come back with its zone or its node; if it is gone for good, `kubectl delete pvc {claim}` and `kubectl delete pod {pod}` have the member replaced"
+        "no node can mount the volume, but its node or zone may come back; if the volume is \
+         permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod {pod}` to \
+         replace the member"
     )]
     Unproven {
-        /// The volume claim.
+        /// Name of the PVC.
         claim: String,
-        /// The pod that waits for it.
+        /// Name of the pod that is waiting for the PVC.
         pod: String,
     },
-    /// A new pod might find no other place.
+    /// The member's node is cordoned, so a replacement pod might be unschedulable.
     #[error(
-        "node {0} is closed to new pods: the member goes on where it runs until the node is open again, or drained"
+        "node {0} is cordoned: the member keeps running there until the node is uncordoned or \
+         drained"
     )]
     NodeClosed(String),
-    /// The disruption budget allows no eviction now.
+    /// The PodDisruptionBudget currently allows no eviction.
     #[error("{0} (another pod of this cluster has just been evicted, or is not ready yet)")]
     BudgetSpent(String),
-    /// The world has moved on since it was observed.
-    #[error("{0} has changed since it was read; the next look decides anew")]
+    /// The named object has changed since it was observed.
+    #[error("{0} has changed since it was read; the next reconcile will re-evaluate")]
     Stale(&'static str),
 }
 
 impl NotNow {
-    /// A stable word for conditions and metrics.
+    /// A stable label for conditions and metrics.
     #[must_use]
     pub fn label(&self) -> &'static str {
         match self {
@@ -84,7 +82,7 @@ impl NotNow {
     }
 }
 
-/// A write that Kubernetes did not take.
+/// A Kubernetes API request that failed while executing a plan.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to {verb} {kind} {name}")]
 pub struct WriteFailed {
@@ -95,8 +93,8 @@ pub struct WriteFailed {
 }
 
 impl WriteFailed {
-    /// What to tell the user when trying again cannot help: what the spec asks for is invalid, over
-    /// a quota, or not allowed here.
+    /// Returns the status to report if retrying cannot help, because the request is invalid, exceeds a quota or is
+    /// forbidden.
     #[must_use]
     pub fn refusal(&self) -> Option<Waiting> {
         refusal_of(&self.source).map(|answer| Waiting::KubernetesRefuses {
@@ -105,8 +103,8 @@ impl WriteFailed {
         })
     }
 
-    /// What was to be written and why Kubernetes does not take it, unless that passes by itself: somebody else has written, or
-    /// the API server is busy. A webhook that is away is no such thing.
+    /// Returns the attempted operation and the API server's message, unless the error is transient (a conflict or
+    /// overload). An unavailable webhook does not count as transient.
     pub(crate) fn objection(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {
@@ -116,7 +114,7 @@ impl WriteFailed {
         }
     }
 
-    /// Whether it is about an object of this kind.
+    /// Whether the failed request was for an object of this kind.
     pub(crate) fn is_about(&self, kind: &str) -> bool {
         self.kind == kind
     }

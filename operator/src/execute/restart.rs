@@ -1,9 +1,7 @@
-//! Replacing pods, and having the kubelet look at one again.
+//! Restarts member pods by eviction or deletion, and triggers kubelet and StatefulSet resyncs.
 //!
-//! Owns: whether a pod is deleted or evicted.
-//! Always holds: for a new template, one that serves is evicted where the budget has room: the API server
-//! knows of a drain that took another member a moment ago, and the caches may not. Each change is about
-//! exactly the pod that was seen.
+//! Invariants: a rolling update evicts a ready pod if the PodDisruptionBudget can ever allow it, because the API server
+//! knows about a concurrent drain that the cache may not show yet. Each change applies only to the observed pod.
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -20,15 +18,15 @@ use crate::{
     resources::{pod, stateful_set},
 };
 
-/// Seconds between two times that the StatefulSet controller is asked for the same pods.
+/// Minimum interval between resync requests to the StatefulSet controller, in seconds.
 const ASKED_EVERY: i64 = 30;
 
-/// The words of the API server where a user has made a budget of their own beside ours.
+/// Fragment of the API server's eviction error when a user's PodDisruptionBudget also selects the pod.
 const TWO_BUDGETS: &str = "more than one PodDisruptionBudget";
 
 impl Executor<'_> {
-    /// One that did not run when it was seen may run by now. The StatefulSet makes a new one under
-    /// the same name.
+    /// Evicts or deletes a member's pod so that the StatefulSet recreates it. Deferred if the pod has changed since it
+    /// was observed, because it may be running by now.
     pub(super) async fn restart_pod(
         &self,
         ordinal: u32,
@@ -49,8 +47,9 @@ impl Executor<'_> {
         self.delete::<Pod>(name, seen, "the pod").await
     }
 
-    /// A pod that Kubernetes would refuse costs no member the one that it has. Whoever is first finds out for all.
-    /// A quota that is used up says nothing: the pod that goes makes room.
+    /// Dry-runs the creation of the member's new pod, so that a running pod is not deleted for one that Kubernetes
+    /// would reject. Skipped once any pod has the new template. Quota errors are ignored, because deleting the old pod
+    /// frees quota.
     pub(super) async fn try_template(
         &self,
         ordinal: u32,
@@ -76,16 +75,16 @@ impl Executor<'_> {
         }
     }
 
-    /// None where pods cannot be evicted: the role is that of an earlier release, or another budget is
-    /// there.
+    /// Evicts a member's pod. Returns `None` if eviction is unavailable: the RBAC role is from an earlier release, or a
+    /// second PodDisruptionBudget selects the pod.
     async fn evict(
         &self,
         ordinal: u32,
         seen: Seen<'_>,
     ) -> Result<Option<Result<(), NotNow>>, WriteFailed> {
         let name = self.desired.identity.member(ordinal);
-        // The API server takes an eviction off the budget before it looks at preconditions, and gives one
-        // that came to nothing back only after two minutes.
+        // Check the pod first. The API server charges an eviction to the budget before it checks preconditions, and
+        // refunds a failed one only after two minutes.
         let uid = Some(seen.uid.to_owned());
         if !self.is_still::<Pod>(&name, uid, Some(seen.revision)).await {
             return Ok(Some(Err(NotNow::Stale("the pod"))));
@@ -133,8 +132,8 @@ impl Executor<'_> {
         self.patch::<Pod>(name, change, "the pod").await
     }
 
-    /// Has the StatefulSet controller look for missing pods. After failures it waits longer and longer, up to 1000 s,
-    /// and hears neither of a claim that is gone nor of a quota that was raised; a change has it look at once.
+    /// Annotates the StatefulSet so that its controller retries creating missing pods immediately. After failures it
+    /// backs off for up to 1000 s, and does not notice a deleted PVC or a raised quota.
     ///
     /// # Errors
     /// [`WriteFailed`].
@@ -149,13 +148,13 @@ impl Executor<'_> {
         }
         let (name, change) = (set.name_any(), stateful_set::look_at(set, &time));
         let asked = self.patch::<StatefulSet>(name, change, "the StatefulSet");
-        // Changed meanwhile: then the controller looks anyway.
+        // A conflict is harmless: any other change also triggers the controller.
         asked.await.map(drop)
     }
 }
 
-/// Whether the budget of so many voters ever allows an eviction: that of one or two does not, and the
-/// user has asked for the restart.
+/// Whether the PodDisruptionBudget for this many voters can ever allow an eviction. With one or two voters it cannot,
+/// so a requested restart deletes the pod instead.
 fn has_room(voters: u32) -> bool {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
     quorum(voters) < voters

@@ -1,10 +1,8 @@
-//! Bringing a backup onto the volume of the first member.
+//! Restores a backup onto the first member's volume by managing the restore pod and its PVC.
 //!
-//! Owns: the pod that does it, and the claim that it fills.
-//! Always holds: nothing is written to a volume on the word of a cache. One that lags shows a cluster that has not
-//! begun yet, while its first member runs on that volume: so the API server is asked who the cluster is, and the
-//! claim is changed as exactly the one that was seen, before any pod may use it.
-//! Deliberately does not know: whether the pod has done its work; the plan does.
+//! Invariants: a volume is never written based on cached state alone, because a stale cache may show a running cluster
+//! as new. Before any pod may use the PVC, the cluster ID is read from the API server and the PVC is patched at its
+//! observed `resourceVersion`.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
@@ -26,7 +24,7 @@ use crate::{
 };
 
 impl Executor<'_> {
-    /// Does what the plan asks for.
+    /// Executes one step of a restore or volume adoption.
     ///
     /// # Errors
     /// [`WriteFailed`].
@@ -84,7 +82,7 @@ impl Executor<'_> {
     async fn fetch(&self, observed: &Observed) -> Result<Result<(), NotNow>, WriteFailed> {
         let view = observed.restore.as_ref();
         let source = view.and_then(|view| view.source.as_ref().ok());
-        // There is no source where the image is not known.
+        // The source is also absent if the agent image is unknown.
         let Some((source, image)) = source.zip(self.agent_image) else {
             return Ok(Err(NotNow::Stale("the backup")));
         };
@@ -109,10 +107,10 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    /// Whether the cluster still is the one that is to begin, or to make room, and its user wants the same.
+    /// Whether the live EtcdCluster still has the observed UID, cluster ID and `restore` annotation.
     ///
     /// # Errors
-    /// When the API server does not tell.
+    /// If the EtcdCluster cannot be read from the API server.
     pub(super) async fn makes_room(&self, observed: &Observed) -> Result<bool, WriteFailed> {
         let (clusters, name) = (self.objects::<EtcdCluster>(), &self.desired.identity.name);
         let live = clusters.get_opt(name).await;

@@ -57,7 +57,7 @@ impl Executor<'_> {
                     pods.iter().map(|(ordinal, uid)| self.delete_seed(*ordinal, uid, *how));
                 try_join_all(deletions).await.map(drop)
             }
-            // Writing the status does it.
+            // The status update records the cluster ID, so there is nothing to do here.
             Seeding::Record { .. } => Ok(()),
         }
     }
@@ -87,8 +87,8 @@ impl Executor<'_> {
         }
     }
 
-    /// The members do not wait until the pod is gone. A seed that still runs serves no client, and a member waits for its lock on
-    /// the database file.
+    /// Deletes a seed pod. Members need not wait for it to terminate: a seed serves no clients, and a member blocks on
+    /// its database file lock.
     async fn delete_seed(
         &self,
         ordinal: u32,
@@ -97,7 +97,8 @@ impl Executor<'_> {
     ) -> Result<(), WriteFailed> {
         let (pods, name) = (self.objects::<Pod>(), seed_pod_name(&self.desired.identity, ordinal));
         let (object, request) = (format!("deletion of {name}"), json!([uid, how as u8]));
-        // Once in a few seconds: a stale cache may still show the pod, or the API server may refuse each attempt.
+        // Rate-limited to once every few seconds: a stale cache may still show the pod, or the API server may reject
+        // each attempt.
         if self.memory.is_applied(self.cluster, &object, &request, None) {
             return Ok(());
         }
@@ -109,7 +110,7 @@ impl Executor<'_> {
             done = pods.patch(&name, &PatchParams::apply(FIELD_MANAGER), &patch).await.map(drop);
         }
         match done {
-            // It is gone, or another pod has the name by now.
+            // The pod is gone, or has been replaced by another of the same name.
             Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => Ok(()),
             done => done.map_err(|source| refused("delete", "Pod", name, source)),
         }

@@ -1,4 +1,4 @@
-//! The executor asks the API server before a step that a stale cache would make unsafe.
+//! Tests that the executor reads from the API server before a step that a stale cache would make unsafe.
 
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 
@@ -19,7 +19,8 @@ use crate::{
     validate::validate,
 };
 
-/// Asks whether member 1 of two may be removed, while the cache misses that the PVC of member `deleted` is terminating.
+/// Checks whether member 1 of two may be removed, while the cache does not yet show that the PVC of member `deleted` is
+/// terminating.
 async fn may_scale_down(deleted: u32) -> Result<(), NotNow> {
     let object = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {"size": 1},

@@ -1,9 +1,7 @@
-//! Doing what a cluster needs beside its members.
+//! Executes the plan's auxiliary tasks: backups, drills, the log archiver and configuration refreshes.
 //!
-//! Owns: how each task is done, and making EtcdBackups.
-//! Always holds: nothing is made for a cluster that has changed since it was seen. What Kubernetes has against a task is
-//! told in the status, and holds up nothing else.
-//! Deliberately does not know: when a task is due; the plan does.
+//! Invariants: no task runs if the EtcdCluster has changed since it was observed. A failed task blocks nothing else;
+//! failures to create a backup or the log archiver are reported in the status.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ObjectMeta, Patch, PatchParams};
@@ -20,10 +18,10 @@ use crate::{
 };
 
 impl Executor<'_> {
-    /// Does them in their order. What came of them is added to the picture, for the status.
+    /// Runs the tasks in order and records their results in `observed` for the status update.
     ///
     /// # Errors
-    /// When the API server does not tell whether the cluster has changed.
+    /// If the EtcdCluster cannot be read from the API server.
     pub async fn do_tasks(
         &self,
         tasks: &[Task],
@@ -35,7 +33,7 @@ impl Executor<'_> {
         for task in tasks {
             if let Err(error) = self.do_task(task, observed).await {
                 let (cluster, why) = (&self.desired.identity.name, chain(&error));
-                warn!(cluster, %task, why, "failed to do a task; it is tried again");
+                warn!(cluster, %task, why, "task failed and will be retried");
                 match task {
                     Task::BackUp { .. } => {
                         self.note_failure("create an EtcdBackup", &error, observed)
@@ -50,7 +48,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Not every cluster has a condition on backups.
+    /// Records a failed task for the status. A rejection is also recorded separately, because not every cluster has a
+    /// backup condition.
     fn note_failure(&self, what: &str, error: &kube::Error, observed: &mut Observed) {
         if let Some(backups) = &mut observed.backups {
             let failing = (self.backend.clock.now(), chain(error));
@@ -95,7 +94,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Once in a few seconds: the cache may not show it yet, or a webhook refuse every change of a pod.
+    /// Annotates a pod so that the kubelet refreshes its configuration. Rate-limited, because the cache may lag or a
+    /// webhook may reject every pod update.
     async fn refresh_config(&self, pod: &str, uid: &str) -> kube::Result<()> {
         let (object, change) = (format!("annotation of {pod}"), refresh(uid));
         if self.memory.is_applied(self.cluster, &object, &change, None) {
@@ -106,7 +106,7 @@ impl Executor<'_> {
         self.objects::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
     }
 
-    /// The annotation says what it is for. Without a store, it goes to that of the cluster.
+    /// Creates an EtcdBackup, annotated with the reason for it. Unless the reason names a store, it uses the cluster's.
     async fn back_up(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
         let cluster = &self.desired.identity.name;
         let (annotation, value, store) = match why {
@@ -162,7 +162,8 @@ mod tests {
         validate::validate,
     };
 
-    /// What an API server hears that forbids everything, and why the latest backup is failing.
+    /// Runs `tasks` against an API server that forbids everything. Returns the request methods and the recorded backup
+    /// failure.
     async fn told(tasks: &[Task], is_latest: bool) -> (Vec<Method>, Option<String>) {
         let heard = Arc::new(Mutex::new(Vec::new()));
         let hears = Arc::clone(&heard);

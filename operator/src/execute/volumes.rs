@@ -1,7 +1,4 @@
-//! Changes of volume claims, and of the volumes behind them.
-//!
-//! Owns: deleting a claim, having its volume stay, asking for a larger one.
-//! Always holds: each is about exactly the claim that was seen.
+//! Deletes, retains and expands members' PVCs. Each change applies only to the observed version of the PVC.
 
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
@@ -16,7 +13,7 @@ use super::{Executor, NotNow, Seen, WriteFailed, refused};
 use crate::resources::{FIELD_MANAGER, stateful_set};
 
 impl Executor<'_> {
-    /// Kubernetes keeps a claim until the last pod that uses it is gone.
+    /// Deletes a member's PVC. Kubernetes keeps it until the last pod that uses it is gone.
     pub(super) async fn delete_claim(
         &self,
         ordinal: u32,
@@ -26,8 +23,8 @@ impl Executor<'_> {
         self.delete::<PersistentVolumeClaim>(name, seen, "the volume claim").await
     }
 
-    /// The volume first: a claim that says that it is kept may be deleted. Whoever may work in one
-    /// namespace only has no right to volumes, which belong to none.
+    /// Sets the PV's reclaim policy to `Retain`, then marks the PVC as kept; in that order, because a marked PVC may be
+    /// deleted. A namespace-scoped operator cannot patch PVs and marks only the PVC.
     pub(super) async fn keep_volume(
         &self,
         ordinal: u32,
@@ -51,8 +48,8 @@ impl Executor<'_> {
         self.patch::<PersistentVolumeClaim>(name, change, "the volume claim").await
     }
 
-    /// Asks for a larger volume. A class that does not allow it is no failure of the reconcile: it is
-    /// said, and everything else goes on.
+    /// Requests a volume expansion. If the StorageClass does not allow it, this is reported and the reconcile
+    /// continues.
     pub(super) async fn grow_volume(
         &self,
         ordinal: u32,

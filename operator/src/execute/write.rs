@@ -1,9 +1,8 @@
-//! Writing to Kubernetes.
+//! Conditional deletes and patches of Kubernetes objects. The Kubernetes client checks the leader election Lease on
+//! each write.
 //!
-//! Owns: what a change says to the API server of the object that it is about, and what its refusal means.
-//! Always holds: each is about exactly the object that was seen: another of the same name must survive, and so must one
-//! that has changed. That it is gone is no failure.
-//! Deliberately does not know: whether this operator still leads; its client asks that at each write.
+//! Invariants: a write applies only to the observed object, never to a changed one or a replacement with the same name.
+//! A missing object is not an error.
 
 use kube::{
     Api, ResourceExt,
@@ -15,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Executor, NotNow, WriteFailed, refused};
 use crate::{object::Namespaced, resources::FIELD_MANAGER};
 
-/// Which object a change is about.
+/// The UID and `resourceVersion` of an observed object, used as write preconditions.
 #[derive(Clone, Copy)]
 pub(super) struct Seen<'a> {
     pub(super) uid: &'a str,
@@ -33,7 +32,7 @@ fn is_answer(error: &kube::Error, codes: &[u16]) -> bool {
     matches!(error, kube::Error::Api(answer) if codes.contains(&answer.code))
 }
 
-/// Deletes the object of that UID and no later one of the same name.
+/// Deletes an object with a UID precondition, so that a replacement with the same name survives.
 pub(crate) async fn delete_only<K>(
     objects: &Api<K>,
     name: &str,
@@ -45,7 +44,7 @@ where
     delete_within(objects, name, uid, None).await
 }
 
-/// The same for one whose node does not answer: nobody is waited for.
+/// Deletes the object with this UID with a grace period of zero. Used when its node is unreachable.
 pub(crate) async fn delete_lost<K>(objects: &Api<K>, name: &str, uid: String) -> kube::Result<()>
 where
     K: Namespaced,
@@ -70,8 +69,8 @@ where
     }
 }
 
-/// Writes a status over that version of an object which these metadata name: of a custom resource, the API server heeds
-/// no UID here, and another object may have the name by now. None where there is none: nobody is left to read it.
+/// Applies a status to the object version named in `metadata`. The API server ignores the UID here for custom
+/// resources, and another object may have the name by now. Returns `None` if the object no longer exists.
 pub(crate) async fn write_status<K>(
     objects: &Api<K>,
     name: &str,
@@ -96,8 +95,7 @@ where
 }
 
 impl Executor<'_> {
-    /// Deletes an object if it still is what was seen: the API server compares and deletes in one
-    /// step, so no second look is needed before.
+    /// Deletes an object if its UID and `resourceVersion` still match `seen`. The API server checks this atomically.
     pub(super) async fn delete<K>(
         &self,
         name: String,
@@ -122,7 +120,7 @@ impl Executor<'_> {
         self.what_came_of("delete", name, seen.revision, deleted, what).map(|it| it.map(drop))
     }
 
-    /// Changes an object if it still is what was seen, which the patch names by UID and revision.
+    /// Sends a strategic merge patch. `change` must contain the observed UID and `resourceVersion` as preconditions.
     pub(super) async fn patch<K>(
         &self,
         name: String,
@@ -132,11 +130,11 @@ impl Executor<'_> {
     where
         K: Namespaced,
     {
-        // Only this one changes a container and leaves the others.
+        // A strategic merge patch can change one container without replacing the others.
         self.change::<K>(name, Patch::Strategic, change, what).await.map(|it| it.map(drop))
     }
 
-    /// The same for a patch of any kind; tells what the object is by then.
+    /// Sends a patch of the type `how`, with the preconditions contained in `change`, and returns the updated object.
     pub(super) async fn change<K>(
         &self,
         name: String,
@@ -156,9 +154,9 @@ impl Executor<'_> {
         self.what_came_of("patch", name, &seen, patched.map(Some), what)
     }
 
-    /// Gone already, or another by now: the caches are behind, and asking again before they have caught up would only
-    /// have the same done over and over.
-    #[expect(clippy::result_large_err, reason = "as those return it who ask")]
+    /// Interprets the response to a conditional write. If the object is now changed or gone, records the observed
+    /// `resourceVersion` as superseded, so that a stale cache does not repeat the write.
+    #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
     fn what_came_of<K>(
         &self,
         verb: &'static str,
@@ -184,8 +182,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Whether an object had another version than this one a moment ago. Nothing can be done to this one any more: the
-    /// caches are behind.
+    /// Whether this `resourceVersion` of the object is known to be superseded, which means that the cache is stale.
     pub(super) fn is_past<K: Namespaced>(&self, name: &str, revision: &str) -> bool {
         let object = format!("{} {name}", K::kind(&()));
         self.memory.is_past(self.cluster, &object, revision)

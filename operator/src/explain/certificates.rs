@@ -1,7 +1,4 @@
-//! What is to be said of members' certificates.
-//!
-//! Owns: asking each member for the one that it shows.
-//! Deliberately does not know: whether it is the right one.
+//! Fetches the certificate that each member presents, for display only; it is not compared with the desired one.
 
 use std::collections::BTreeMap;
 
@@ -19,15 +16,15 @@ use crate::{
     validate::Desired,
 };
 
-/// Certificates of one member.
+/// TLS details of one member, as shown by `operator explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsSeen {
-    /// Who has signed the certificate that it shows to clients; None where it shows none, or was not reached.
+    /// Issuer of the member's server certificate. `None` if it presents none or is unreachable.
     pub signer: Option<String>,
-    /// When that certificate ends.
+    /// Expiry time of the member's server certificate.
     pub not_after: Option<Timestamp>,
-    /// The ConfigMap with the authorities that it trusts.
+    /// Name of the ConfigMap with the CAs that the member trusts.
     pub trusts: Option<String>,
 }
 
@@ -40,7 +37,7 @@ pub(super) fn of_member(observed: &Observed, ordinal: u32) -> Option<TlsSeen> {
     })
 }
 
-/// Greets each member once more, to see what it shows.
+/// Performs a new TLS handshake with each member and adds the presented certificate to `explanation`.
 pub(super) async fn greet(
     explanation: &mut Explanation,
     backend: &Backend,
@@ -54,7 +51,7 @@ pub(super) async fn greet(
         let client = client.afresh();
         let address = pod.ip.as_deref().unwrap_or_default();
         let dialled = backend.etcd.dial_tls(address, CLIENT_PORT, &client);
-        // Whoever is not reached has said so in the line above.
+        // Connection errors are ignored: the member's status line already reports them.
         let _ = timeout(CONNECT_TIMEOUT, dialled).await;
         (desired.identity.member(*ordinal), client.shown().cloned())
     }));

@@ -1,7 +1,6 @@
-//! One look at a cluster from outside the controller.
+//! Observes and plans one cluster outside the controller, using list requests instead of watches.
 //!
-//! Owns: reading at once what the controller's watches tell it.
-//! Always holds: what is wanted, what is asked and what is planned is the controller's own. Nothing is written.
+//! Invariants: uses the controller's own validation, observation and planning code, and writes nothing.
 
 use std::sync::Arc;
 
@@ -33,7 +32,7 @@ use crate::{
     validate::{Desired, Followed, MemberSetup, followed, identity},
 };
 
-/// Looks at one cluster and plans for it, as the controller would now.
+/// Observes one cluster and returns what the controller would do now.
 ///
 /// # Errors
 /// See [`ExplainFailed`].
@@ -58,9 +57,10 @@ pub async fn explain(
     let followed = followed(&cluster, set.as_deref())?;
     let identity = identity(&followed.cluster, domain)?;
     let certificates = in_force(&backend.kube, &identity).await;
-    let certificates = certificates.map_err(failed_to_read("its certificates".to_owned()))?;
+    let certificates =
+        certificates.map_err(failed_to_read("the cluster's certificates".to_owned()))?;
     let drill = clusters.get_opt(&identity.drill()).await;
-    let drill = drill.map_err(failed_to_read("the cluster of a drill".to_owned()))?;
+    let drill = drill.map_err(failed_to_read("the drill's EtcdCluster".to_owned()))?;
     let look = Look { backend, stores, clusters: filled(drill), followed, certificates };
     let setup = MemberSetup::recorded(&look.followed.cluster, domain);
     let (mut desired, mut observed) = look.at(&setup).await?;
@@ -80,12 +80,12 @@ struct Look<'a> {
     stores: Stores,
     clusters: Store<EtcdCluster>,
     followed: Followed<'a>,
-    /// None where there are none yet.
+    /// `None` if the cluster has no certificates yet.
     certificates: Option<Certificates>,
 }
 
 impl Look<'_> {
-    /// What is wanted, and what there is, of members that are set up like this.
+    /// Returns the desired and observed state, assuming that the members are configured as in `setup`.
     async fn at(&self, setup: &MemberSetup) -> Result<(Desired, Observed), ExplainFailed> {
         let (backend, certificates) = (self.backend, self.certificates.as_ref());
         let wanted = wanted(&backend.kube, &self.stores, &self.followed, setup, certificates);
@@ -96,7 +96,7 @@ impl Look<'_> {
             clusters: &self.clusters,
             cluster: &self.followed.cluster,
             desired: &desired,
-            // Only the operator itself knows.
+            // Assumed, because only the running operator knows its image.
             has_image: true,
             is_ours: &|_| false,
         };
@@ -104,7 +104,7 @@ impl Look<'_> {
             let looked = surroundings.look(&mut objects).await;
             looked.map_err(failed_to_read("the objects of the cluster".to_owned()))?;
         }
-        // To find out would have each member read all its keys, every time that somebody looks.
+        // Skip the corruption check, which would make every member hash all its keys on each `explain`.
         objects.observed.corruption = Corruption::Unclear;
         let client = certificates.and_then(|it| it.client.clone());
         let connections = Connections::default().over_tls(client, desired.serves_plain());
@@ -142,7 +142,8 @@ async fn stores(client: &Client, namespace: &str) -> Result<Stores, ExplainFaile
     })
 }
 
-/// Whoever may not read them, or has no such resource, knows nothing of them, as the operator does then.
+/// Lists the namespace's EtcdUsers. On failure, such as a missing CRD or permission, returns an unsynced store, as the
+/// operator would have.
 async fn users(client: &Client, namespace: &str) -> Store<EtcdUser> {
     let api: Api<EtcdUser> = Api::namespaced(client.clone(), namespace);
     match api.list(&ListParams::default()).await {
@@ -151,7 +152,7 @@ async fn users(client: &Client, namespace: &str) -> Store<EtcdUser> {
     }
 }
 
-/// The same of backups, and of the pods that make them.
+/// Lists the namespace's EtcdBackups and backup pods. Failures are treated as empty lists.
 async fn backups(client: &Client, namespace: &str) -> LatestBackups {
     let latest = LatestBackups::default();
     let backups: Api<EtcdBackup> = Api::namespaced(client.clone(), namespace);

@@ -1,6 +1,4 @@
-//! An explanation for people at a terminal.
-//!
-//! Owns: the layout.
+//! Formats an [`Explanation`] for the terminal.
 
 use std::fmt;
 
@@ -25,7 +23,7 @@ impl fmt::Display for Explanation {
                 gate.quorum,
                 margin(gate.healthy, gate.quorum)
             )?,
-            None => writeln!(f, "quorum      unknown: no majority answers")?,
+            None => writeln!(f, "quorum      unknown: no majority is responding")?,
         }
         writeln!(f, "members")?;
         for member in &self.members {
@@ -41,7 +39,7 @@ impl fmt::Display for Explanation {
             None => {}
         }
         if let Some(rule) = self.rule {
-            writeln!(f, "  by the rule: {rule}")?;
+            writeln!(f, "  planner rule: {rule}")?;
         }
         for note in &self.notes {
             writeln!(f, "note        {note}")?;
@@ -52,8 +50,8 @@ impl fmt::Display for Explanation {
 
 fn margin(healthy: usize, quorum: usize) -> String {
     match healthy.checked_sub(quorum) {
-        Some(0) => "none may be lost".to_owned(),
-        Some(margin) => format!("{margin} may be lost"),
+        Some(0) => "no further failure tolerated".to_owned(),
+        Some(margin) => format!("{margin} more can fail"),
         None => "quorum is lost".to_owned(),
     }
 }
@@ -66,7 +64,7 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSeen) -> fmt::Result 
         None => "",
     };
     writeln!(f, "  {}  {}{health}, ID {id}", member.name, member.role)?;
-    writeln!(f, "    says    {}", member.says)?;
+    writeln!(f, "    status  {}", member.says)?;
     writeln!(f, "    pod     {}", member.pod)?;
     writeln!(f, "    volume  {}", member.volume)?;
     member.tls.as_ref().map_or(Ok(()), |tls| write_tls(f, tls))
@@ -74,11 +72,13 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSeen) -> fmt::Result 
 
 fn write_tls(f: &mut fmt::Formatter<'_>, tls: &TlsSeen) -> fmt::Result {
     let shows = match (&tls.signer, tls.not_after) {
-        (Some(signer), Some(end)) => format!("a certificate by {signer} until {end}"),
+        (Some(signer), Some(end)) => format!("a certificate issued by {signer}, valid until {end}"),
         _ => "no certificate".to_owned(),
     };
     match &tls.trusts {
-        Some(list) => writeln!(f, "    tls     shows {shows}; trusts ConfigMap {list}"),
-        None => writeln!(f, "    tls     shows {shows}; asks for none"),
+        Some(list) => {
+            writeln!(f, "    tls     presents {shows}; trusts the CAs in ConfigMap {list}")
+        }
+        None => writeln!(f, "    tls     presents {shows}; requires no client certificate"),
     }
 }

@@ -1,8 +1,9 @@
-//! Objects that were applied a moment ago, and clusters whose objects need no look.
+//! Tracks recent writes, so that they are not repeated while the caches lag, and skips drift checks whose inputs are
+//! unchanged.
 //!
-//! Always holds: only the very same content is held back, only while the cache shows the very object
-//! that it was applied to, and only for [`REMEMBERED`]: a change by anybody else is put right at once,
-//! and what was deleted at once is made again soon.
+//! Invariants: a write is suppressed only if its content and the cached `resourceVersion` are both unchanged, and only
+//! for [`RECENT_WRITE_TTL`]. External changes are therefore reverted immediately, and deleted objects are recreated
+//! soon.
 
 use std::{
     collections::BTreeMap,
@@ -16,26 +17,26 @@ use tokio::time::Instant;
 use super::Memory;
 use crate::api::EtcdCluster;
 
-/// Watches are behind by milliseconds, or by as long as an API server is in trouble; this spares it
-/// most of the writes then.
+/// How long a write is remembered. Watches normally lag by milliseconds, but much longer on an overloaded API server,
+/// which this spares most repeated writes.
 const REMEMBERED: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct Notes {
-    /// By `KIND NAME`.
+    /// Recently applied objects, keyed by `KIND NAME`.
     lately: BTreeMap<String, Applied>,
-    /// The version of each that was followed by another a moment ago, by `KIND NAME`.
+    /// The recently superseded `resourceVersion` of each object, keyed by `KIND NAME`.
     past: BTreeMap<String, (String, Instant)>,
-    /// What all objects were made from and seen as when nothing differed: to render and compare them is
-    /// most of a calm reconcile.
+    /// Fingerprint of the inputs at the last check that found no drift. Rendering and comparing objects is most of the
+    /// cost of an idle reconcile.
     unchanged: Option<u64>,
-    /// What has fields that an admission webhook adds to each change, by `KIND NAME`.
+    /// Hashes of object parts to which an admission webhook adds fields on every write, keyed by `KIND NAME`.
     by_rule: BTreeMap<String, u64>,
 }
 
 struct Applied {
     content: u64,
-    /// The revision that the cache showed then; None when it showed no such object.
+    /// The cached `resourceVersion` at the time of the write, or `None` if the object was not in the cache.
     seen: Option<String>,
     at: Instant,
 }
@@ -43,14 +44,15 @@ struct Applied {
 impl Notes {
     pub(super) fn forget_old(&mut self) {
         self.lately.retain(|_, it| it.at.elapsed() < REMEMBERED);
-        // Not for good: an API server may speak of a conflict where there was none.
+        // These expire too, because the API server can report a spurious conflict.
         self.past.retain(|_, (_, at)| at.elapsed() < REMEMBERED);
         give_back(&mut self.lately);
         give_back(&mut self.past);
     }
 }
 
-/// A map that has become empty keeps room for eleven entries, and nearly all are empty all the time.
+/// Frees an empty map's allocation. An emptied `BTreeMap` keeps a node for eleven entries, and these maps are almost
+/// always empty.
 fn give_back<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();
@@ -58,19 +60,19 @@ fn give_back<K, V>(map: &mut BTreeMap<K, V>) {
 }
 
 impl Memory {
-    /// Whether this part of an object, given as `KIND NAME`, has fields too many, and had them again in the same instant in
-    /// which they were removed.
+    /// Whether a webhook is known to add this `part`'s extra fields back as soon as they are removed. `object` is `KIND
+    /// NAME`.
     #[must_use]
     pub fn is_added_by_rule(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
         self.with(cluster, |notes| notes.applied.by_rule.get(object) == Some(&hash(part)))
     }
 
-    /// Notes that it had.
+    /// Records that a webhook added the extra fields in `part` back after their removal.
     pub fn adds_by_rule(&self, cluster: &EtcdCluster, object: String, part: &Value) {
         self.with(cluster, |notes| notes.applied.by_rule.insert(object, hash(part)));
     }
 
-    /// Whether this content was applied to what the cache still shows.
+    /// Whether `wanted` was recently applied to `object` and the cache still shows the same `resourceVersion`, `seen`.
     #[must_use]
     pub fn is_applied(
         &self,
@@ -85,13 +87,13 @@ impl Memory {
         })
     }
 
-    /// Whether an object, given as `KIND NAME`, was applied a moment ago, whatever its content.
+    /// Whether `object` (`KIND NAME`) was recently applied, with any content.
     #[must_use]
     pub fn was_applied_lately(&self, cluster: &EtcdCluster, object: &str) -> bool {
         self.with(cluster, |notes| notes.applied.lately.contains_key(object))
     }
 
-    /// Notes that an object was applied.
+    /// Records that `wanted` was applied to `object` while the cache showed the `resourceVersion` `seen`.
     pub fn applied(
         &self,
         cluster: &EtcdCluster,
@@ -103,7 +105,7 @@ impl Memory {
         self.with(cluster, |notes| notes.applied.lately.insert(object, applied));
     }
 
-    /// Whether an object, given as `KIND NAME`, is known to have another version by now.
+    /// Whether this `resourceVersion` of `object` (`KIND NAME`) is known to be superseded.
     #[must_use]
     pub fn is_past(&self, cluster: &EtcdCluster, object: &str, revision: &str) -> bool {
         self.with(cluster, |notes| {
@@ -112,19 +114,19 @@ impl Memory {
         })
     }
 
-    /// Notes that it has.
+    /// Records that this `resourceVersion` of `object` has been superseded.
     pub fn passed(&self, cluster: &EtcdCluster, object: String, revision: &str) {
         let past = (revision.to_owned(), Instant::now());
         self.with(cluster, |notes| notes.applied.past.insert(object, past));
     }
 
-    /// Whether nothing differed the last time, and this is the same picture.
+    /// Whether the last check that found no drift had this input fingerprint.
     #[must_use]
     pub fn is_unchanged(&self, cluster: &EtcdCluster, picture: u64) -> bool {
         self.with(cluster, |notes| notes.applied.unchanged == Some(picture))
     }
 
-    /// Notes that nothing differs from what should be.
+    /// Records that no object had drifted for this input fingerprint.
     pub fn nothing_differs(&self, cluster: &EtcdCluster, picture: u64) {
         self.with(cluster, |notes| notes.applied.unchanged = Some(picture));
     }
@@ -154,8 +156,8 @@ mod tests {
         let holds = |content, seen| memory.is_applied(&demo, "Service demo", content, seen);
         assert!(holds(&one, Some("7")));
         assert!(!holds(&other, Some("7")));
-        assert!(!holds(&one, Some("8")), "somebody has changed it");
-        assert!(!holds(&one, None), "somebody has deleted it");
+        assert!(!holds(&one, Some("8")), "the object was changed externally");
+        assert!(!holds(&one, None), "the object was deleted externally");
         assert!(!memory.is_applied(&demo, "Service else", &one, Some("7")));
         assert!(memory.was_applied_lately(&demo, "Service demo"));
         memory.passed(&demo, "Pod demo-0".to_owned(), "7");

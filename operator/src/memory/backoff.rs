@@ -1,8 +1,8 @@
-//! How long to wait for what nobody announces: members that start, elections, a refusal of etcd.
+//! Requeue backoff for conditions that produce no Kubernetes event, such as a starting member, an election or a
+//! rejected etcd call.
 //!
-//! Always holds: the pauses grow exponentially while the same thing is waited for, up to a bound, and
-//! begin anew with anything else, so that a short wait costs little, a long one is no hot loop, and
-//! yesterday's trouble does not slow today's step. A change in Kubernetes ends any pause.
+//! The delay grows exponentially up to a limit while the cluster waits for the same thing, and resets when the reason
+//! or the spec changes. A Kubernetes event triggers a reconcile regardless of the delay.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use super::Memory;
 use crate::api::EtcdCluster;
 
-/// The first pause.
+/// The initial requeue delay.
 const SHORTEST: Duration = Duration::from_millis(100);
-/// A pause is this part of the wait so far: each makes the next longer by a twentieth, and the end
-/// of a wait is noticed with at most as much delay.
+/// Each delay is the total wait so far divided by this, so delays grow by 5 % and the end of a wait is noticed at most
+/// 5 % late.
 const PART: u32 = 20;
 
 pub(super) struct Wait {
@@ -23,7 +23,7 @@ pub(super) struct Wait {
 }
 
 impl Memory {
-    /// The pause before the next look at a cluster that waits for `what`.
+    /// Returns the delay before the next reconcile of a cluster that is waiting for `what`, at most `longest`.
     #[must_use]
     pub fn pause(&self, cluster: &EtcdCluster, what: String, longest: Duration) -> Duration {
         let what = format!("{what} {}", cluster.metadata.generation.unwrap_or_default());
@@ -34,11 +34,11 @@ impl Memory {
             now.duration_since(wait.since)
         });
         let pause = (waited / PART).max(SHORTEST);
-        // Many clusters that wait for the same outage to end must not all look at once.
+        // Add jitter, so that clusters waiting on the same outage do not all retry at once.
         pause.mul_f64(0.9 + 0.2 * fastrand::f64()).min(longest)
     }
 
-    /// The cluster does not wait any more.
+    /// Resets the cluster's backoff when it is no longer waiting.
     pub fn reset_backoff(&self, cluster: &EtcdCluster) {
         self.with(cluster, |notes| notes.wait = None);
     }
@@ -68,7 +68,7 @@ mod tests {
             looks += 1;
         }
         assert!(pause > Duration::from_secs(7) && pause <= LONGEST, "{pause:?}");
-        assert!((400..700).contains(&looks), "{looks} looks in an hour");
+        assert!((400..700).contains(&looks), "{looks} reconciles in an hour");
         let anew = memory.pause(&demo, "a learner".to_owned(), LONGEST);
         assert!(anew < SHORTEST * 2, "{anew:?}");
         tokio::time::sleep(Duration::from_secs(60)).await;

@@ -1,7 +1,5 @@
-//! The certificates of a cluster, as they were looked at last.
-//!
-//! Owns: for how long that is good enough.
-//! Always holds: another spec, or members with other certificates, are looked at anew.
+//! Caches the result of reconciling a cluster's certificates. A change of the spec or of the members' certificates
+//! invalidates it.
 
 use std::time::Duration;
 
@@ -10,27 +8,29 @@ use tokio::time::Instant;
 use super::Memory;
 use crate::{api::EtcdCluster, tls::Certificates};
 
-/// Between two looks whether Secrets are there that applications mount: the operator may not watch them.
+/// Interval between checks that the Secrets mounted by applications still exist. The operator has no permission to
+/// watch Secrets.
 const MISSED: Duration = Duration::from_secs(5);
-/// Between two looks at what is in them: a user's new certificate is in use after this.
+/// Interval between reads of the Secrets' contents, and so the longest delay before a user's new certificate is
+/// noticed.
 const SETTLED: Duration = Duration::from_secs(300);
-/// The same while they are being changed, or something is wrong.
+/// Recheck interval while certificates are being rotated or have a problem.
 const UNSETTLED: Duration = Duration::from_secs(10);
-/// The same while a cluster cannot begin before somebody has signed, which takes a moment.
+/// Recheck interval while a new cluster is waiting for a certificate to be signed, which is usually quick.
 const AWAITED: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub(super) struct Known {
-    /// Of all that the outcome follows from.
+    /// Fingerprint of all inputs of the cached result.
     picture: u64,
     until: Instant,
-    /// When Secrets were last seen to be there.
+    /// When the Secrets were last checked for existence.
     seen: Instant,
     certificates: Certificates,
 }
 
 impl Memory {
-    /// The last outcome, while it is good for this picture.
+    /// Returns the cached certificates if they match the input fingerprint `picture` and the entry has not expired.
     #[must_use]
     pub fn certificates(&self, cluster: &EtcdCluster, picture: u64) -> Option<Certificates> {
         self.with(cluster, |notes| {
@@ -40,7 +40,7 @@ impl Memory {
         })
     }
 
-    /// Whether it is time to look whether somebody has deleted a Secret; the next time is later.
+    /// Whether it is time to check for deleted Secrets. Returning `true` restarts the interval.
     #[must_use]
     pub fn may_miss_secrets(&self, cluster: &EtcdCluster) -> bool {
         self.with(cluster, |notes| {
@@ -51,8 +51,8 @@ impl Memory {
         })
     }
 
-    /// Remembers an outcome; `settled` says whether nothing more is to be done, and `lasts` for how long members can show
-    /// what they have. Whoever brings a new one then is waited for by everybody.
+    /// Caches a result. `settled` means that no work remains, and `lasts` is the remaining validity of the members'
+    /// certificates. Once they expire, rechecks are frequent because all clients depend on a replacement.
     pub fn know_certificates(
         &self,
         cluster: &EtcdCluster,

@@ -1,7 +1,7 @@
-//! Whether a compaction is still at work.
+//! Infers whether a compaction is still running.
 //!
-//! Always holds: whoever begins takes it for so, and waits a little. etcd does not tell; less and less of its databases
-//! is in use meanwhile, which took it a minute for 2 GiB.
+//! etcd does not report this, but the in-use database size keeps falling during one (about a minute for 2 GiB). A newly
+//! started operator assumes that one is running until the sizes have been stable.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,19 +10,20 @@ use tokio::time::Instant;
 use super::Memory;
 use crate::{api::EtcdCluster, etcd::Database};
 
-/// Longer than between two looks at a calm cluster.
+/// A compaction counts as finished once no database has shrunk for this long. Longer than an idle cluster's reconcile
+/// interval.
 const STEADY_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Notes {
     /// Bytes in use, by ordinal.
     in_use: BTreeMap<u32, i64>,
-    /// Since when none has become emptier.
+    /// When a database last shrank, or when tracking began.
     steady: Option<Instant>,
 }
 
 impl Memory {
-    /// Notes how full databases are, and tells whether any has become emptier lately.
+    /// Records each database's in-use size and returns whether any has shrunk recently.
     #[must_use]
     pub fn is_compacting(
         &self,
@@ -35,7 +36,7 @@ impl Memory {
                 let before = notes.in_use.insert(*ordinal, database.in_use);
                 before.is_some_and(|before| database.in_use < before)
             };
-            // Every one of them is noted.
+            // Uses `fold` instead of `any`, so that every size is recorded.
             let emptier = databases.iter().map(is_less).fold(false, |any, it| any | it);
             let now = Instant::now();
             let steady = notes.steady.filter(|_| !emptier).unwrap_or(now);
@@ -62,7 +63,7 @@ mod tests {
             let database = |in_use| Database { in_use, ..Database::default() };
             memory.is_compacting(&demo, &(0..).zip(sizes.map(database)).collect())
         };
-        assert!(is_compacting([900, 900]), "nobody knows yet");
+        assert!(is_compacting([900, 900]), "a compaction is assumed at first");
         tokio::time::advance(STEADY_FOR).await;
         assert!(!is_compacting([900, 950]));
         assert!(is_compacting([950, 500]));

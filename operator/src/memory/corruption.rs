@@ -1,7 +1,7 @@
-//! What comparing the members' data has shown.
+//! Caches the result of comparing the members' data after a CORRUPT alarm.
 //!
-//! Always holds: it is good for minutes, since etcd reads all keys to tell. While members' data differ nothing is written,
-//! so that it stays true; with the alarm it is forgotten.
+//! The comparison makes etcd read all keys, so the result is kept for minutes. It stays valid because etcd accepts no
+//! writes during the alarm, and it is dropped when the alarm clears.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -12,22 +12,22 @@ use crate::api::EtcdCluster;
 
 const GOOD_FOR: Duration = Duration::from_secs(300);
 
-/// What is known of an alarm that does not tell whose data is wrong.
+/// The result of comparing the members' data hashes after a CORRUPT alarm.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Corruption {
-    /// There is none, or nobody has compared yet.
+    /// There is no alarm, or the hashes have not been compared yet.
     #[default]
     NotAsked,
-    /// No majority has the same, or not everybody answers.
+    /// Inconclusive: no majority has the same hash, or not all voters responded.
     Unclear,
-    /// All voters have the same: whoever had not is gone, or the alarm was a false one.
+    /// All voters have the same hash: the corrupt member was removed, or the alarm was false.
     Nobody,
-    /// These members differ from a majority.
+    /// The IDs of the members whose data differs from the majority's.
     Of(BTreeSet<u64>),
 }
 
 impl Corruption {
-    /// Whether the data of the member with this ID is wrong.
+    /// Whether the member with this ID was found to be corrupt.
     #[must_use]
     pub fn is_of(&self, id: u64) -> bool {
         matches!(self, Self::Of(members) if members.contains(&id))
@@ -40,7 +40,7 @@ pub(super) struct Known {
 }
 
 impl Memory {
-    /// What is known still.
+    /// Returns the cached comparison result, or `NotAsked` if there is none or it has expired.
     #[must_use]
     pub fn corruption(&self, cluster: &EtcdCluster) -> Corruption {
         self.with(cluster, |notes| {
@@ -50,7 +50,7 @@ impl Memory {
         })
     }
 
-    /// Notes what a look has shown. That nobody's data is wrong is not kept: the next alarm may be a true one.
+    /// Caches a comparison result. A result without corrupt members is not cached, because the next alarm may be real.
     pub fn know_corruption(&self, cluster: &EtcdCluster, corruption: &Corruption) {
         self.with(cluster, |notes| match corruption {
             Corruption::NotAsked | Corruption::Nobody => notes.corruption = None,

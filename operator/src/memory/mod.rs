@@ -1,20 +1,17 @@
-//! What the operator remembers of each cluster.
+//! Per-cluster in-memory state that is kept between reconciles and dropped when the cluster is deleted.
 //!
-//! Owns: one note per cluster, and forgetting those of clusters that are gone.
-//! Always holds: all of it may be lost at any time, and is with the process: then the next reconcile takes
-//! longer, or asks the API server once more. Nothing that decides what is done is kept here.
-//! Deliberately does not know: what is done with the notes.
+//! Invariants: losing this state is harmless. It only makes the next reconcile slower or costs extra requests.
 //!
-//! | file | what is remembered |
+//! | module | contents |
 //! |---|---|
-//! | [`status`] | the status as written, and what the API server said a moment ago |
-//! | [`applied`] | objects that were applied, until the caches show them; and that all were as they should be |
-//! | [`backoff`] | since when a cluster has been waiting for the same thing |
-//! | [`compaction`] | since when databases have not become emptier |
-//! | [`corruption`] | whose data differs, where etcd says that somebody's does |
-//! | [`certificates`] | the certificates of a cluster, which it reads every few minutes |
-//! | [`users`] | that etcd knows the users of a cluster, which it is asked every few minutes |
-//! | [`turns`] | which clusters follow a new release of the operator now |
+//! | [`status`] | the last written status, and the latest API server response |
+//! | [`applied`] | recent writes that the caches do not show yet, and the last check without drift |
+//! | [`backoff`] | how long the cluster has been waiting for the same thing |
+//! | [`compaction`] | when a database's in-use size last decreased |
+//! | [`corruption`] | which members' data differs, after a CORRUPT alarm |
+//! | [`certificates`] | the cluster's certificates, reread every few minutes |
+//! | [`users`] | when etcd's users and roles were last checked |
+//! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
 
 mod applied;
 mod backoff;
@@ -41,13 +38,13 @@ use kube::{
 
 use crate::api::EtcdCluster;
 
-/// Namespace and name.
+/// A cluster's namespace and name.
 type Key = (String, String);
 
-/// The notes on all clusters.
+/// In-memory state of all clusters, kept between reconciles to avoid repeated requests.
 pub struct Memory {
     alive: Store<EtcdCluster>,
-    /// In boxes, since half of the places in such a map are empty.
+    /// Boxed, because about half of a `BTreeMap`'s slots are empty.
     clusters: Mutex<BTreeMap<Key, Box<Notes>>>,
 }
 
@@ -65,7 +62,7 @@ struct Notes {
 }
 
 impl Memory {
-    /// Remembers clusters for as long as they are in this cache.
+    /// Creates an empty memory. A cluster's state is kept for as long as the cluster is in the `alive` cache.
     #[must_use]
     pub fn new(alive: Store<EtcdCluster>) -> Self {
         Self { alive, clusters: Mutex::default() }
@@ -107,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    /// A cluster in a version that a server gave it.
+    /// Returns a minimal EtcdCluster with this name and `resourceVersion`.
     pub(super) fn cluster(name: &str, version: &str) -> EtcdCluster {
         let cluster = serde_json::json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",

@@ -1,6 +1,4 @@
-//! What Kubernetes has refused a moment ago.
-//!
-//! Owns: not asking for the same again at once, while many looks follow each other.
+//! Remembers a write that Kubernetes just rejected, so that back-to-back reconciles do not repeat it.
 
 use std::time::Duration;
 
@@ -9,18 +7,18 @@ use tokio::time::Instant;
 use super::Memory;
 use crate::api::{EtcdCluster, SpecVersion};
 
-/// After this long it is tried again: the rule may be gone.
+/// Delay before a rejected write is retried, in case the policy that rejected it has changed.
 const REMEMBERED: Duration = Duration::from_secs(2);
 
 pub(super) struct Refused {
     spec: SpecVersion,
-    /// What was to be written, and why it was not.
+    /// The attempted operation and the API server's message.
     write: (String, String),
     at: Instant,
 }
 
 impl Memory {
-    /// What was refused lately for this spec, and why.
+    /// Returns the operation and message of a write that was recently rejected for this version of the spec.
     #[must_use]
     pub fn refused_lately(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
         self.with(cluster, |notes| {
@@ -30,7 +28,7 @@ impl Memory {
         })
     }
 
-    /// Notes that.
+    /// Records a rejected write as its operation and the API server's message.
     pub fn refused(&self, cluster: &EtcdCluster, write: (String, String)) {
         let refused = Refused { spec: SpecVersion::of(cluster), write, at: Instant::now() };
         self.with(cluster, |notes| notes.refused = Some(Box::new(refused)));

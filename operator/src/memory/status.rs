@@ -1,8 +1,7 @@
-//! Statuses that were written or heard, and that the cache does not show yet.
+//! Tracks statuses that were written to or read from the API server but that the cache does not show yet.
 //!
-//! Always holds: what a reconcile has written is what the next one starts from, however far the cache is
-//! behind; once the cache shows another version of the cluster, that is what counts. What the API server
-//! said counts for [`FRESH`]: a healthy watch lags as much, so nobody could have acted on a newer word.
+//! Invariants: a reconcile starts from the last written status until the cache shows another version of the cluster. An
+//! API server response counts as current for [`RESPONSE_TTL`], because even a healthy watch can lag that much.
 
 use std::time::Duration;
 
@@ -18,18 +17,18 @@ const FRESH: Duration = Duration::from_secs(1);
 pub(super) struct Notes {
     written: Option<Written>,
     written_at: Option<Instant>,
-    /// Whether that was written by somebody else than the reconcile that is under way.
+    /// Whether `written` came from outside the running reconcile.
     is_told: bool,
     heard: Option<Heard>,
 }
 
 struct Written {
-    /// The version of the cluster that the cache showed then.
+    /// The cluster's cached `resourceVersion` at the time of the write.
     seen: Option<String>,
     status: EtcdClusterStatus,
 }
 
-/// An answer of the API server.
+/// The EtcdCluster's state in a recent API server response.
 struct Heard {
     spec: SpecVersion,
     version: Option<String>,
@@ -44,7 +43,8 @@ impl Notes {
 }
 
 impl Memory {
-    /// The status of a cluster as the cache shows it, or as it was written since: a reconcile begins with it.
+    /// Returns the status that a reconcile starts from: the last written one if the cache has not caught up, else the
+    /// cached one.
     #[must_use]
     pub fn status(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
         self.with(cluster, |notes| {
@@ -56,7 +56,7 @@ impl Memory {
         })
     }
 
-    /// Notes what was written over this version of the cluster.
+    /// Records the status that was written over this version of the cluster.
     pub fn wrote_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
         self.with(cluster, |notes| {
@@ -65,13 +65,13 @@ impl Memory {
         });
     }
 
-    /// Notes what was written by somebody else than the reconcile that may be under way.
+    /// Records a status that was written outside the reconcile loop, possibly while a reconcile is running.
     pub fn told_meanwhile(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         self.wrote_status(cluster, status);
         self.with(cluster, |notes| notes.status.is_told = true);
     }
 
-    /// What was told meanwhile, once.
+    /// Returns the status written concurrently with this reconcile, if any, and clears the flag.
     #[must_use]
     pub fn take_told(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
         self.with(cluster, |notes| {
@@ -81,13 +81,13 @@ impl Memory {
         })
     }
 
-    /// How long ago a status was written, if one was.
+    /// Returns the time since the last status write, if there was one.
     #[must_use]
     pub fn since_status(&self, cluster: &EtcdCluster) -> Option<Duration> {
         self.with(cluster, |notes| Some(notes.status.written_at?.elapsed()))
     }
 
-    /// Notes an answer of the API server about a cluster.
+    /// Records an EtcdCluster that the API server just returned.
     pub fn hear(&self, cluster: &EtcdCluster) {
         let heard = Heard {
             spec: SpecVersion::of(cluster),
@@ -98,19 +98,19 @@ impl Memory {
         self.with(cluster, |notes| notes.status.heard = Some(heard));
     }
 
-    /// The status that the API server had a moment ago; `None` when it was not asked.
+    /// Returns the status from a recent API server response, or `None` if there is no such response.
     #[must_use]
     pub fn heard_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
         self.heard(cluster, |heard| heard.status.clone())
     }
 
-    /// The `resourceVersion` that the API server had a moment ago; `None` when it was not asked.
+    /// Returns the `resourceVersion` from a recent API server response, or `None` if there is no such response.
     #[must_use]
     pub fn version(&self, cluster: &EtcdCluster) -> Option<String> {
         self.heard(cluster, |heard| heard.version.clone())?
     }
 
-    /// Whether the API server had this very spec a moment ago.
+    /// Whether a recent API server response had the same spec version as `cluster`.
     #[must_use]
     pub fn is_latest(&self, cluster: &EtcdCluster) -> bool {
         self.heard(cluster, |heard| heard.spec == SpecVersion::of(cluster)) == Some(true)

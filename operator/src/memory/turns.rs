@@ -1,7 +1,7 @@
-//! Restarts that a new release of the operator causes, and nobody asked for.
+//! Limits how many clusters restart their members at once for a new operator release.
 //!
-//! Always holds: few clusters at a time, and none after one that does not come back: what a release renders
-//! differently could be what keeps members from starting. Whoever edits a cluster waits for nobody.
+//! Invariants: no further cluster starts while one is stuck, because the new pod template may be what keeps its members
+//! from starting. A rollout caused by a user's edit never waits.
 
 use std::time::Duration;
 
@@ -10,21 +10,22 @@ use tokio::time::Instant;
 use super::{Key, Memory, key};
 use crate::api::EtcdCluster;
 
-/// Clusters whose members are restarted for a release at the same time.
+/// Maximum number of clusters that restart for a new operator release at the same time.
 const AT_ONCE: usize = 4;
-/// A cluster that has been at it for this long does not come back by itself: each member takes seconds.
+/// A rollout without progress for this long counts as stuck. A member normally restarts within seconds.
 const STUCK_AFTER: Duration = Duration::from_secs(300);
 
 pub(super) struct Turn {
-    /// By the user's edit, which takes no place from others.
+    /// Whether a user's edit caused the rollout, in which case it does not count towards the limit.
     edited: bool,
     outdated: usize,
-    /// Since when no further member has followed.
+    /// When the number of outdated members last changed.
     since: Instant,
 }
 
 impl Memory {
-    /// Why a cluster with so many outdated members has to wait; None when it is its turn.
+    /// Acquires or updates the cluster's rollout slot. Returns `None` if it may restart its `outdated` members, or else
+    /// the reason why it must wait.
     #[must_use]
     pub fn turns_ahead(
         &self,
@@ -47,18 +48,18 @@ impl Memory {
         let name = |(namespace, name): &Key| format!("{namespace}/{name}");
         let stuck = turns.iter().find(|(_, turn)| turn.since.elapsed() >= STUCK_AFTER);
         if let Some((key, _)) = stuck.filter(|_| !edited) {
-            return Some(format!("{} does not come back from the same change", name(key)));
+            return Some(format!("cluster {} has not recovered from the same update", name(key)));
         }
         if turns.len() >= AT_ONCE && !edited {
             let names: Vec<String> = turns.iter().map(|(key, _)| name(key)).collect();
-            return Some(format!("{} come first", names.join(", ")));
+            return Some(format!("clusters {} are being updated first", names.join(", ")));
         }
         let turn = Turn { edited, outdated, since: Instant::now() };
         clusters.entry(key(cluster)).or_default().turn = Some(turn);
         None
     }
 
-    /// No member of the cluster is outdated any more.
+    /// Releases the cluster's rollout slot once none of its members is outdated.
     pub fn end_turn(&self, cluster: &EtcdCluster) {
         self.with(cluster, |notes| notes.turn = None);
     }
@@ -85,17 +86,17 @@ mod tests {
         for name in ["a", "b", "c", "d"] {
             assert_eq!(ahead(name, 3), None);
         }
-        let first = "n/a, n/b, n/c, n/d come first";
+        let first = "clusters n/a, n/b, n/c, n/d are being updated first";
         assert_eq!(ahead("e", 3).as_deref(), Some(first));
         let edited = memory.turns_ahead(&cluster("f"), 3, true);
-        assert_eq!(edited, None, "it was edited");
+        assert_eq!(edited, None, "a user's edit does not wait");
         memory.end_turn(&cluster("a"));
         writer.apply_watcher_event(&Event::Delete(cluster("b")));
         assert_eq!(ahead("e", 3), None);
         tokio::time::advance(STUCK_AFTER / 2).await;
         assert_eq!((ahead("c", 2), ahead("d", 2)), (None, None));
         tokio::time::advance(STUCK_AFTER / 2).await;
-        let stuck = "n/e does not come back from the same change";
+        let stuck = "cluster n/e has not recovered from the same update";
         assert_eq!(ahead("a", 3).as_deref(), Some(stuck));
         memory.end_turn(&cluster("e"));
         assert_eq!(ahead("a", 3), None);

@@ -1,7 +1,5 @@
-//! Whether etcd knows the users of a cluster.
-//!
-//! Owns: for how long that is taken for granted.
-//! Always holds: other EtcdUsers, or another etcd, are looked at at once.
+//! Schedules rechecks of etcd's users and roles. A change of the EtcdUsers or of the etcd cluster triggers one
+//! immediately.
 
 use std::time::Duration;
 
@@ -10,32 +8,33 @@ use tokio::time::Instant;
 use super::Memory;
 use crate::api::EtcdCluster;
 
-/// Between two looks at users and roles, which somebody may change by hand.
+/// Interval between checks of users and roles, which may be changed manually in etcd.
 const SETTLED: Duration = Duration::from_secs(300);
-/// The same where there are none, which one call tells: another operator may have made some, and gone.
+/// Recheck interval for a cluster without users, where a check is one call. Another operator instance may have created
+/// some before it exited.
 const NOBODY: Duration = Duration::from_secs(60);
-/// The same while something is in the way.
+/// Recheck interval while users cannot be synced.
 const UNSETTLED: Duration = Duration::from_secs(5);
 
 pub(super) struct Known {
-    /// Of all that the outcome follows from.
+    /// Fingerprint of all inputs of the last check.
     picture: u64,
     until: Instant,
 }
 
-/// How a look at the users of a cluster ended.
+/// The result of reconciling a cluster's etcd users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UsersLook {
-    /// There are none, and etcd knows none.
+    /// There are no EtcdUsers, and etcd has no users.
     Nobody,
-    /// etcd knows them.
+    /// etcd's users match the EtcdUsers.
     Settled,
-    /// Something is in the way.
+    /// The users could not be synced yet.
     Unsettled,
 }
 
 impl Memory {
-    /// Whether the last look is good enough for this picture.
+    /// Whether the last check of the users had the input fingerprint `picture` and has not expired.
     #[must_use]
     pub fn knows_users(&self, cluster: &EtcdCluster, picture: u64) -> bool {
         self.with(cluster, |notes| {
@@ -44,7 +43,7 @@ impl Memory {
         })
     }
 
-    /// Remembers how a look ended.
+    /// Records the result of a check of the users, which determines when the next one is due.
     pub fn know_users(&self, cluster: &EtcdCluster, picture: u64, look: UsersLook) {
         let time = match look {
             UsersLook::Nobody => NOBODY,

@@ -1,7 +1,6 @@
-//! The series of each cluster.
+//! Per-cluster gauges, computed from the latest observation of each cluster.
 //!
-//! Owns: what the last look at each cluster has shown, as numbers.
-//! Always holds: a cluster that is not in the cache has no series, whatever was seen of it once.
+//! Invariants: a cluster that is no longer in the cache has no series.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +26,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Namespace and name.
+/// A cluster's namespace and name.
 type Key = (String, String);
 
 #[derive(Default)]
@@ -41,9 +40,9 @@ struct Known {
 }
 
 struct Series {
-    /// The last reconcile that came to its end; the first that began, when none has.
+    /// When the last successful reconcile ended or, if there was none, when the first one started.
     success: Instant,
-    /// Class of the failure of the last reconcile.
+    /// Error class of the last reconcile, if it failed.
     failure: Option<String>,
     look: Option<Look>,
 }
@@ -52,23 +51,23 @@ struct Look {
     wanted: u32,
     phase: String,
     waiting: Option<&'static str>,
-    /// None before the cluster has formed.
+    /// Healthy voters minus the quorum size. `None` before bootstrap and while stopped.
     quorum_margin: Option<i64>,
-    /// By role and health.
+    /// Number of members by role and health.
     members: BTreeMap<(String, bool), i64>,
-    /// Entries of the log that each learner lacks.
+    /// Number of Raft log entries by which each learner lags, by member name.
     learner_lag: BTreeMap<String, u64>,
-    /// How much of its quota the largest database has reached: 1 is full.
+    /// Size of the largest database as a fraction of the quota.
     quota_used: Option<f64>,
-    /// Whether the latest backup is young enough, where backups are scheduled.
+    /// Whether the latest backup is recent enough. `None` if backups are not scheduled.
     backed_up: Option<bool>,
-    /// Whether every write is stored, where that is wanted.
+    /// Whether continuous backup is storing every write. `None` if it is not configured.
     writes_stored: Option<bool>,
     /// Unix time of the latest backup.
     last_backup: Option<i64>,
-    /// Whether members show the certificate that is wanted, where they have one.
+    /// Whether members present the desired certificate. `None` without TLS.
     certificates_valid: Option<bool>,
-    /// Unix time at which it ends.
+    /// Unix time at which the first certificate expires.
     certificate_ends: Option<i64>,
 }
 
@@ -184,14 +183,14 @@ fn quota_used(desired: &Desired, observed: &Observed) -> Option<f64> {
     Some(largest as f64 / desired.options.quota() as f64)
 }
 
-/// Whether a condition is there, and holds.
+/// Whether the condition of this type is `True`. `None` if it is absent.
 fn holds(status: &EtcdClusterStatus, kind: &str) -> Option<bool> {
     let mut conditions = status.conditions.iter();
     let condition = conditions.find(|it| it.type_ == kind)?;
     Some(condition.status == "True")
 }
 
-/// Healthy voters that could be lost before a majority is: 0 is danger, less is an outage.
+/// Returns how many more voters can fail before quorum is lost. Negative if it is already lost.
 fn quorum_margin(
     desired: &Desired,
     observed: &Observed,
@@ -206,10 +205,10 @@ fn quorum_margin(
             let voters = status.members.iter().filter(|it| !it.learner);
             (voters.clone().filter(|it| it.healthy).count(), voters.count())
         }
-        // It was stopped, or has moved away.
+        // The cluster is stopped, or has migrated to external members.
         None if desired.size == 0 => return None,
         None if status.awaits_first_members() => return None,
-        // Nobody answers for a majority, so nobody is known to be healthy.
+        // Without a quorum read, no member is known to be healthy.
         None => (0, status.members.iter().filter(|it| !it.learner).count()),
     };
     let needed = i64::try_from(quorum(voters)).ok()?;
@@ -236,17 +235,17 @@ fn key(cluster: &EtcdCluster) -> Key {
 
 type Label = (&'static str, String);
 
-/// A metric with at most one value for a cluster.
+/// Name, help text and getter of a gauge with at most one value per cluster.
 type Promise = (&'static str, &'static str, fn(&Look) -> Option<i64>);
 
-/// What can be relied on, and until when.
+/// The per-cluster gauges for backups and certificates.
 const PROMISES: [Promise; 5] = [
-    ("cluster_backed_up", "1 while the latest backup is young enough, 0 when it is not", |look| {
+    ("cluster_backed_up", "1 if the latest backup is recent enough, otherwise 0", |look| {
         look.backed_up.map(i64::from)
     }),
     (
         "cluster_writes_stored",
-        "1 while every write is stored within seconds, 0 while none is",
+        "1 if continuous backup is storing every write within seconds, otherwise 0",
         |look| look.writes_stored.map(i64::from),
     ),
     ("cluster_last_backup_timestamp_seconds", "Unix time of the latest backup", |look| {
@@ -254,7 +253,7 @@ const PROMISES: [Promise; 5] = [
     }),
     (
         "cluster_certificates_valid",
-        "1 while members show the certificate that is wanted, 0 when it cannot be used",
+        "1 if members present the desired certificate, 0 if it cannot be used",
         |look| look.certificates_valid.map(i64::from),
     ),
     (
@@ -278,7 +277,8 @@ impl Collector for Clusters {
         )?;
         family(
             "cluster_quorum_margin",
-            "Healthy voters that can be lost before quorum is; below 0 quorum is lost",
+            "Number of healthy voters that can fail without losing quorum; negative if quorum \
+             is lost",
             &looked(|look| if_any(look.quorum_margin)),
         )?;
         family(
@@ -287,10 +287,14 @@ impl Collector for Clusters {
             &looked(|look| one(f64::from(look.wanted))),
         )?;
         family("cluster_members", "Members by role and health", &looked(members))?;
-        family("cluster_learner_lag_entries", "Log entries that a learner lacks", &looked(lags))?;
+        family(
+            "cluster_learner_lag_entries",
+            "Number of Raft log entries by which a learner lags behind the leader",
+            &looked(lags),
+        )?;
         family(
             "cluster_quota_used_ratio",
-            "Size of the largest database over its quota; at 1 etcd takes no writes",
+            "Size of the largest database divided by its quota; at 1 etcd rejects writes",
             &looked(|look| look.quota_used.map_or_else(Vec::new, one)),
         )?;
         for (name, help, value) in PROMISES {
@@ -312,7 +316,7 @@ impl Collector for Clusters {
     }
 }
 
-/// The values of one metric for one cluster, each with the labels that tell it from the others.
+/// The samples of one metric for one cluster, each with its additional labels.
 type Values = Vec<(Vec<Label>, f64)>;
 
 fn one(value: f64) -> Values {

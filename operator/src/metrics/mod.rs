@@ -1,9 +1,7 @@
-//! Metrics that answer "which cluster is in danger?".
+//! The operator's Prometheus metrics and readiness state.
 //!
-//! Owns: every series that the operator exports, and whether it is ready to be asked for more.
-//! Always holds: series of a cluster go away with the cluster, and with leadership; what was not
-//! seen has no series, so a missing value is never read as a good one.
-//! Deliberately does not know: HTTP, and what is done about any of it.
+//! Invariants: a cluster's series are removed when it is deleted or leadership is lost. A value that was not observed
+//! has no series, so it is never mistaken for a healthy one.
 
 mod clusters;
 mod requests;
@@ -35,37 +33,37 @@ use crate::{
 use clusters::Clusters;
 pub use requests::CountRequests;
 
-/// Content type of [`Metrics::text`].
+/// Content type of the output of [`Metrics::encode_text`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// What the operator is doing as a whole.
+/// The operator's overall state, as reported by `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub enum Standing {
-    /// It has not reached the API server yet.
+    /// The operator has not reached the API server yet.
     #[default]
     Starting,
-    /// Another operator leads.
+    /// Another operator is the leader.
     StandingBy,
-    /// It acts.
+    /// This operator is the leader and reconciles clusters.
     Leading,
-    /// It can do nothing, and why.
+    /// The operator cannot work. Holds the reason.
     Unable(String),
 }
 
 impl Standing {
-    /// Whether it does its part, be it that of standing by.
+    /// Whether the operator is leading or standing by.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         matches!(self, Self::StandingBy | Self::Leading)
     }
 }
 
-/// What the operator lacks in the cluster to do all of its part.
+/// A missing or outdated CRD that limits what the operator can do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lacking {
-    /// What that is, and who can help.
+    /// Description of the problem and how to fix it.
     pub why: String,
-    /// Whether a resource is missing altogether.
+    /// Whether a CRD is missing entirely, which makes the operator unready.
     pub is_missing: bool,
 }
 
@@ -90,7 +88,7 @@ struct RequestLabels {
     code: String,
 }
 
-/// Every series; a clone counts into the same ones.
+/// Handle to all of the operator's metrics. Clones share the same series.
 #[derive(Clone, Debug)]
 pub struct Metrics(Arc<Inner>);
 
@@ -108,7 +106,7 @@ struct Inner {
     registry: Registry,
 }
 
-/// 5 ms to 40 s: from a call that is answered at once to one that runs into every deadline.
+/// Returns a histogram with buckets from 5 ms to 40 s, which covers a reconcile that hits every timeout.
 fn seconds() -> Histogram {
     Histogram::new(exponential_buckets(0.005, 2.0, 14))
 }
@@ -130,14 +128,14 @@ impl Default for Metrics {
         registry.register("errors", "Failed reconciles and actions, by class", errors.clone());
         registry.register(
             "api_requests",
-            "Requests to the API server, by method and answer",
+            "Requests to the API server, by method and status code",
             requests.clone(),
         );
         registry.register("leading", "1 while this operator is the leader", leading.clone());
         let definitions = Family::default();
         registry.register(
             "crd_up_to_date",
-            "1 while a CustomResourceDefinition is there and as new as the operator, 0 when it is not",
+            "1 if the CustomResourceDefinition is installed and up to date, otherwise 0",
             definitions.clone(),
         );
         Self(Arc::new(Inner {
@@ -156,23 +154,23 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// All series in Prometheus' text format.
+    /// Encodes all series in the Prometheus text format.
     ///
     /// # Errors
-    /// When a value cannot be written as text.
+    /// If a value cannot be formatted.
     pub fn text(&self) -> Result<String, std::fmt::Error> {
         let mut text = String::new();
         prometheus_text::encode(&mut text, &self.0.registry)?;
         Ok(text)
     }
 
-    /// What the operator is doing.
+    /// Returns the operator's overall state.
     #[must_use]
     pub fn standing(&self) -> Standing {
         self.lock().clone()
     }
 
-    /// What the operator lacks, if anything.
+    /// Returns the current problem with the CRDs, if any.
     #[must_use]
     pub fn lacking(&self) -> Option<Lacking> {
         let lacking = self.0.lacking.lock();
@@ -184,7 +182,7 @@ impl Metrics {
         *lacking.unwrap_or_else(PoisonError::into_inner) = what;
     }
 
-    /// Whether a definition is there and as new as the operator.
+    /// Records whether a CRD is installed and up to date.
     pub(crate) fn defines(&self, crd: &str, is_current: bool) {
         let crd = crd.to_owned();
         let gauge = self.0.definitions.get_or_create(&DefinitionLabels { crd });
@@ -200,17 +198,17 @@ impl Metrics {
         *self.lock() = standing;
     }
 
-    /// From now on, only clusters in these caches have series.
+    /// Restricts per-cluster series to the clusters in these caches.
     pub(crate) fn follow(&self, clusters: Vec<Store<EtcdCluster>>) {
         self.0.clusters.follow(clusters);
     }
 
-    /// A reconcile of a cluster has begun.
+    /// Records that a reconcile of the cluster has started.
     pub(crate) fn reconcile_began(&self, cluster: &EtcdCluster) {
         self.0.clusters.known(cluster);
     }
 
-    /// What one look at a cluster has shown.
+    /// Updates a cluster's gauges from the latest observation, plan and status.
     pub(crate) fn looked(
         &self,
         desired: &Desired,
@@ -226,7 +224,8 @@ impl Metrics {
         self.0.clusters.succeeded(cluster);
     }
 
-    /// A reconcile has failed. Whether that is news: it failed for another reason before, or not at all.
+    /// Records a failed reconcile. Returns `true` if the previous reconcile succeeded or failed with another error
+    /// class.
     pub(crate) fn reconcile_failed(&self, cluster: &EtcdCluster, class: &str) -> bool {
         self.failed(class);
         self.0.clusters.failed(cluster, class)

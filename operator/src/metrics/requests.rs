@@ -1,7 +1,5 @@
-//! Requests to the API server, counted as their answers come in.
-//!
-//! Owns: a layer for the client.
-//! Always holds: a request is counted once, also when nobody answers.
+//! Tower layer that counts API server requests by method and status code. A request that fails without a response has
+//! the code `none`.
 
 use std::task::{Context, Poll};
 
@@ -11,11 +9,11 @@ use tower::{Layer, Service};
 
 use super::{Metrics, RequestLabels};
 
-/// Counts the requests of one client.
+/// Tower layer that counts a Kubernetes client's requests.
 #[derive(Clone, Debug)]
 pub struct CountRequests(Metrics);
 
-/// A client's service whose requests are counted.
+/// The service produced by [`CountRequestsLayer`].
 #[derive(Clone, Debug)]
 pub struct Counted<S> {
     inner: S,
@@ -23,7 +21,7 @@ pub struct Counted<S> {
 }
 
 impl Metrics {
-    /// A layer for the client of the API server.
+    /// Returns a layer that counts a Kubernetes client's requests in these metrics.
     #[must_use]
     pub fn count_requests(&self) -> CountRequests {
         CountRequests(self.clone())

@@ -1,8 +1,7 @@
-//! Pods that work for a cluster without being members of it.
+//! Derives the state of agent pods, which run backups and restores and are not etcd members.
 //!
-//! Owns: how such a pod has ended, or what holds it up.
-//! Always holds: a pod that was ended from outside has failed, whatever its containers say. Otherwise our own containers
-//! tell: one that a service mesh has added may run for ever, or fail when the work is done.
+//! Invariants: a pod that Kubernetes terminated has failed, regardless of its containers. Otherwise only the operator's
+//! own containers count, because a service mesh sidecar may run forever or fail after the work is done.
 
 mod reader;
 
@@ -17,54 +16,51 @@ use crate::resources::{
     image_check::IMAGE_CHECK,
 };
 
-/// What is told where the image of the members cannot restore a backup.
+/// Message for an etcd image that cannot restore backups because it lacks `etcdutl`.
 pub const NO_ETCDUTL: &str =
     "the image of the members has no etcdutl, without which no backup can be restored";
 
-/// A pod that runs once.
+/// The observed state of a run-to-completion agent pod, such as a backup or restore pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AgentPod {
-    /// Its name.
     pub name: String,
-    /// Its UID.
     pub uid: String,
-    /// Its resource version.
+    /// The pod's `resourceVersion`.
     pub revision: String,
-    /// When it was created.
+    /// The pod's creation time.
     pub created: Option<Timestamp>,
-    /// Whether it is being deleted.
+    /// Whether the pod is being deleted.
     pub terminating: bool,
-    /// By when its node should have ended it, if it is being deleted.
+    /// The pod's `deletionTimestamp`: the time by which the kubelet should have stopped it.
     pub gone_by: Option<Timestamp>,
-    /// The node that it was given to.
+    /// The node that the pod is scheduled on.
     pub node: Option<String>,
-    /// How far it is.
     pub state: AgentState,
 }
 
-/// How far such a pod is.
+/// The progress of an agent pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AgentState {
-    /// It has not ended.
+    /// The pod is pending or running.
     Running {
-        /// What holds it up.
+        /// The reason why the pod is blocked, if it is.
         trouble: Option<String>,
     },
-    /// It did its work.
+    /// The agent completed successfully.
     Succeeded {
-        /// Its last words.
+        /// The agent's termination message.
         message: String,
     },
-    /// It did not.
+    /// The agent failed, or Kubernetes terminated the pod.
     Failed {
-        /// Its last words, or Kubernetes' word for its end.
+        /// The agent's termination message, or Kubernetes' reason for terminating the pod.
         message: String,
-        /// When it ended.
+        /// When the last of the operator's containers terminated.
         finished: Option<Timestamp>,
     },
 }
 
-/// What matters of such a pod.
+/// Extracts the state of an agent pod.
 #[must_use]
 pub fn agent_pod(pod: &Pod) -> AgentPod {
     AgentPod {
@@ -96,7 +92,7 @@ fn state(status: &PodStatus) -> AgentState {
     }
 }
 
-/// Those that come first have ended first.
+/// Returns all container statuses in execution order, init containers first.
 fn containers(status: &PodStatus) -> impl DoubleEndedIterator<Item = &ContainerStatus> {
     let first = status.init_container_statuses.iter().flatten();
     first.chain(status.container_statuses.iter().flatten())
@@ -110,7 +106,7 @@ fn ended(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     container.state.as_ref()?.terminated.as_ref()
 }
 
-/// Whether a pod's own container runs: then it may be reading a member.
+/// Whether the pod's agent container is running, and so may be reading from a member.
 pub(super) fn is_at_work(pod: &Pod) -> bool {
     let mut all = pod.status.iter().flat_map(containers);
     all.any(|it| it.name == AGENT && it.state.as_ref().is_some_and(|it| it.running.is_some()))
@@ -122,8 +118,8 @@ fn last_words(status: &PodStatus) -> String {
     words.find(|it| !it.is_empty()).unwrap_or_default()
 }
 
-/// What Kubernetes says of a pod that it ended itself (evicted, past its deadline) counts for more than how its
-/// containers took it, and our own containers for more than others.
+/// Explains why the pod failed. Prefers Kubernetes' reason (eviction, deadline), then the operator's containers, then
+/// other containers.
 fn why_failed(status: &PodStatus) -> String {
     let by_kubernetes = status.reason.as_ref().map(|reason| {
         let message = status.message.clone().unwrap_or_default();
@@ -156,7 +152,8 @@ pub(crate) fn lacks_etcdutl(message: &str) -> bool {
 fn explained(message: String) -> String {
     if lacks_etcdutl(&message) {
         return format!(
-            "{NO_ETCDUTL}: set spec.image to one that has it, as etcd's own have ({message})"
+            "{NO_ETCDUTL}: set spec.image to an image that includes it, such as the official \
+             etcd image ({message})"
         );
     }
     message
@@ -168,7 +165,8 @@ fn finished(status: &PodStatus) -> Option<Timestamp> {
     times.max()
 }
 
-/// Waiting for its turn is the normal course. Once one of ours runs, the others are no matter.
+/// Returns the reason why a pod is blocked. Normal startup states are ignored, as are other containers once one of the
+/// operator's is running.
 fn trouble(status: &PodStatus) -> Option<String> {
     if let Some(why) = unreadable(status) {
         return Some(why);
@@ -216,7 +214,7 @@ mod tests {
         assert_eq!(with("Running", ended(1, "no bucket"), runs.clone()), failed);
         assert_eq!(with("Failed", ended(1, "no bucket"), ended(2, "x")), failed);
         assert_eq!(with("Running", runs, ended(0, "")), works);
-        // A restore has two containers of ours, and the second one does the work.
+        // A restore pod has two of the operator's containers, and the second does the work.
         let fetched = json!({
             "phase": "Running", "initContainerStatuses": [container("agent", ended(0, "{}"))],
             "containerStatuses": [container("restore", json!({"running": {}}))],
@@ -234,7 +232,7 @@ mod tests {
         let AgentState::Failed { message, .. } =
             state(json!({"phase": "Failed", "containerStatuses": [ended]}))
         else {
-            panic!("it has failed")
+            panic!("expected the pod to have failed")
         };
         assert!(message.starts_with(NO_ETCDUTL), "{message}");
     }

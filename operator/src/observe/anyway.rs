@@ -1,12 +1,14 @@
 //! Decides whether a restore with `/anyway` may skip the backup of the current data.
 //!
-//! Serving members are not stopped for an encrypted source until a pod has tried the keys. The operator does not read the
-//! keys, so that pod is the one of the skipped backup: it reports a key that does not fit before any other failure.
+//! For an encrypted source, serving members are not stopped until a pod has verified the decryption keys. The operator
+//! cannot read the keys, so it relies on the pod of the skipped backup, which reports a wrong key before any other
+//! failure.
 
 use super::Observed;
 use crate::{api::BackupWaitReason, desired::RestoreSource};
 
-/// `is_saved` says that the backup of the current data is complete, and `reason` why it is not.
+/// Whether the restore may proceed without a backup of the current data. `is_saved` is whether that backup is complete,
+/// and `reason` is why it is not.
 pub(super) fn may_go_without(
     is_saved: bool,
     reason: Option<BackupWaitReason>,
@@ -15,7 +17,7 @@ pub(super) fn may_go_without(
 ) -> bool {
     use BackupWaitReason::{MemberUnavailable, RestoreSourceUnusable, UploadFailed};
     let runs = observed.stateful_set.as_ref().is_some_and(|it| it.replicas > 0);
-    // Without a healthy voter no backup pod is created, and no client is served that the stop would disturb.
+    // Without a healthy voter no backup pod is created, and stopping the members disrupts no client.
     let serves = runs && observed.status.members.iter().any(|it| it.healthy && !it.learner);
     let do_keys_fit = is_saved || matches!(reason, Some(MemberUnavailable | UploadFailed));
     reason != Some(RestoreSourceUnusable) && (!source.is_encrypted || !serves || do_keys_fit)

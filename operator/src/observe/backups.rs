@@ -1,8 +1,6 @@
-//! What is known of the backups of a cluster.
+//! The observed state of a cluster's backups, including the backup that an upgrade is waiting for.
 //!
-//! Owns: which one an upgrade waits for.
-//! Always holds: each upgrade has a backup of its own, and an edit meanwhile asks for no other.
-//! Deliberately does not know: which one is due; that is the planner's.
+//! Invariants: each upgrade gets its own backup, and a spec edit during the upgrade does not trigger another.
 
 use jiff::Timestamp;
 
@@ -14,27 +12,28 @@ use crate::{
     version::EtcdVersion,
 };
 
-/// What is known of the backups of a cluster.
+/// The observed state of a cluster's backups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Backups {
-    /// What the user wants.
+    /// The cluster's `spec.backup`.
     pub options: BackupOptions,
-    /// When the cluster was created: nothing can be older.
+    /// The cluster's creation time. No backup can be older.
     pub since: Option<Timestamp>,
-    /// The last time of the schedule for which a backup was begun.
+    /// The most recent scheduled time for which a backup was started.
     pub scheduled: Option<Timestamp>,
-    /// The latest one.
+    /// The most recent backup.
     pub latest: Option<Latest>,
-    /// Name of the one that an upgrade waits for.
+    /// Name of the EtcdBackup that a pending upgrade or downgrade is waiting for.
     pub before_upgrade: Option<String>,
-    /// How the last drill went.
+    /// Status of the last drill (restore test).
     pub drill: DrillStatus,
-    /// What is known of the log, where every write is to be stored.
+    /// The state of the continuous backup.
     pub log: LogView,
 }
 
 impl Backups {
-    /// As the caches have it, and the status of the cluster; None where nobody wants any.
+    /// Builds the backup state from the caches and the cluster's status. `None` if backups are not configured or the
+    /// cluster is stopped.
     pub(crate) fn of(
         stores: &Stores,
         cluster: &EtcdCluster,
@@ -48,14 +47,14 @@ impl Backups {
         let log =
             LogView::of(stores, &desired.identity, continuous.is_some() && !is_stopped, status);
         if is_stopped {
-            // Nothing changes, and nobody can be read.
+            // A stopped cluster's data does not change, and it has no member to back up.
             return None;
         }
         let options = cluster.spec.backup.clone()?;
         let created = cluster.metadata.creation_timestamp.as_ref();
         let known = status.backup.as_ref();
         let mut latest = stores.latest_backups.of(&desired.identity);
-        // The status remembers one whose EtcdBackup was deleted.
+        // The status still records a backup whose EtcdBackup was deleted.
         if let Some((known, time)) = known.and_then(|it| Some((it, it.time.as_ref()?.0)))
             && latest.as_ref().and_then(|it| it.time).is_none_or(|it| it < time)
         {
@@ -77,7 +76,7 @@ impl Backups {
     }
 }
 
-/// The backup that members wait for before the first of them goes to another minor release.
+/// Returns the name of the backup that must complete before the first member moves to another minor release.
 fn awaited(
     desired: &Desired,
     status: &EtcdClusterStatus,
@@ -93,11 +92,11 @@ fn awaited(
     missing_backup(&desired.identity, wanted, &latest.cloned().unwrap_or_default())
 }
 
-/// The backup that an upgrade waits for, if one is missing. What was made before another one is older than what members
-/// have written since they came back from there.
+/// Returns the name of the backup needed before moving to version `to`, or `None` if it is complete. A backup from an
+/// earlier move to the same version is not reused, because it lacks later writes.
 fn missing_backup(identity: &Identity, to: EtcdVersion, latest: &Latest) -> Option<String> {
     let (Identity { name, uid, .. }, made) = (identity, &latest.upgrades);
-    // Another cluster of this name may have had some.
+    // Include part of the UID, because an earlier cluster with this name may have left backups.
     let id = uid.get(..4).unwrap_or(uid);
     let first = format!("{name}-to-{}-{}-{id}", to.major, to.minor);
     let own = made.iter().filter(|(name, _)| name.split('-').any(|part| part == id));

@@ -1,7 +1,6 @@
-//! What is cached of Kubernetes, and the picture of one cluster in it.
+//! The operator's caches of Kubernetes objects, and lookups of one cluster's objects in them.
 //!
-//! Owns: the caches, and what in them belongs to a cluster.
-//! Always holds: nothing is read before every cache has been filled once: absent would mean unknown.
+//! Invariants: nothing is read before the caches have synced, because an absent object would then only mean unknown.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
@@ -42,48 +41,42 @@ use crate::{
 /// Caches of everything the operator owns, each fed by one watch.
 #[derive(Clone)]
 pub struct Stores {
-    /// Pods.
     pub pods: Store<Packed<Pod>>,
-    /// Volume claims.
     pub claims: Store<Packed<PersistentVolumeClaim>>,
-    /// StatefulSets.
     pub stateful_sets: Store<Packed<StatefulSet>>,
-    /// ConfigMaps.
     pub config_maps: Store<Packed<ConfigMap>>,
-    /// Services.
     pub services: Store<Packed<Service>>,
-    /// Disruption budgets.
     pub budgets: Store<Packed<PodDisruptionBudget>>,
-    /// NetworkPolicies. Nobody waits for this cache either: the role of an earlier release does not allow it.
+    /// NetworkPolicies. Startup does not wait for this cache, because the RBAC role of earlier releases does not allow
+    /// the watch.
     pub policies: Store<Packed<NetworkPolicy>>,
-    /// Users. Nor for this one: before it has been filled, nothing is known of them.
+    /// EtcdUsers. Startup does not wait for this cache; users are unknown until it has synced.
     pub users: Store<EtcdUser>,
     /// The latest backup of each cluster.
     pub latest_backups: LatestBackups,
-    /// Told whenever something in them has changed.
+    /// Notified whenever a cache changes.
     pub changed: Arc<Notify>,
 }
 
-/// The picture of Kubernetes alone.
+/// One cluster's state in Kubernetes, before any etcd member has been queried.
 pub struct Objects {
-    /// For the planner.
+    /// The planner's view of the objects.
     pub observed: Observed,
-    /// For comparing with what should be.
+    /// The full objects, for drift detection.
     pub live: LiveObjects,
 }
 
-/// The caches will never be filled: the watches behind them have ended.
+/// The caches will never sync because their watches have ended.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("the watches have ended")]
 pub struct CachesClosed;
 
-/// See [`Stores::filled`]. It fails when the operator is shutting down.
+/// The future returned by [`Stores::wait_until_synced`]. It fails when the operator is shutting down.
 pub type CachesSynced = Shared<BoxFuture<'static, Result<(), CachesClosed>>>;
 
 impl Stores {
-    /// Completes once every cache has been filled; before that, absent means unknown. All who wait
-    /// have to wait for clones of one such future: of several tasks that wait for the same cache,
-    /// kube wakes only the last.
+    /// Returns a future that completes once the required caches have synced. All waiters must use clones of one such
+    /// future, because kube wakes only the last task that waits on a store.
     pub fn filled(&self) -> CachesSynced {
         let stores = self.clone();
         let filled = async move {
@@ -100,9 +93,8 @@ impl Stores {
         filled.boxed().shared()
     }
 
-    /// Everything in the caches that belongs to the cluster. What a deleted cluster of the same name
-    /// has left stays in sight as an object, to be put right or waited for, but says nothing about
-    /// this cluster: its pods' members and its configuration are another's.
+    /// Returns the cluster's cached objects. Leftovers of a deleted cluster with the same name stay visible, so that
+    /// they can be updated or waited for, but their members and configuration are not attributed to this cluster.
     #[must_use]
     pub fn objects(&self, identity: &Identity, cluster: &EtcdCluster) -> Objects {
         let is_new = !cluster.has_begun();
@@ -138,14 +130,15 @@ impl Stores {
         Objects { observed, live }
     }
 
-    /// A pod of the cluster that is no member's.
+    /// Returns the agent pod with this name, if the cluster owns it.
     #[must_use]
     pub fn agent_pod(&self, name: &str, identity: &Identity) -> Option<AgentPod> {
         let pod = read(&self.pods, name, &identity.namespace)?;
         views::owned(&*pod, identity).then(|| agent_pod(&pod))
     }
 
-    /// The restore pod. If `spec.tls` has changed the peer URL since, no member can use its result, and it counts as failed.
+    /// Returns the restore pod. If `spec.tls` has since changed the peer URL, no member can use its result, so it
+    /// counts as failed.
     pub(crate) fn restore_pod(&self, identity: &Identity) -> Option<AgentPod> {
         let pod = read(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::owned(&*pod, identity).then(|| agent_pod(&pod))?;
@@ -158,29 +151,30 @@ impl Stores {
         Some(view)
     }
 
-    /// The pod that stores every write of the cluster.
+    /// Returns the cluster's log archiver pod.
     pub(crate) fn follower(&self, identity: &Identity) -> Option<Follower> {
         let pod = read(&self.pods, &follow_pod_name(identity), &identity.namespace)?;
         views::owned(&*pod, identity).then(|| Follower::of(&pod))
     }
 
-    /// The StatefulSet of that name, whoever owns it.
+    /// Returns the StatefulSet with this name, regardless of its owner.
     pub(crate) fn stateful_set(&self, name: &str, namespace: &str) -> Option<Arc<StatefulSet>> {
         read(&self.stateful_sets, name, namespace)
     }
 
-    /// Whether a pod reads a snapshot of the cluster, or stores one.
+    /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     #[must_use]
     pub fn is_backed_up(&self, identity: &Identity) -> bool {
         self.latest_backups.is_read(identity)
     }
 
-    /// The objects under the names that the cluster gives them, whoever owns them.
+    /// Returns the objects that have the cluster's object names, regardless of their owner.
     pub(crate) fn live(&self, identity: &Identity) -> LiveObjects {
         self.live_with(identity, None)
     }
 
-    /// The same for a cluster to which its user has given the volumes of this one.
+    /// Like [`Self::live_objects`], but also finds the PVCs of the earlier cluster with the UID `given`, which the user
+    /// approved for adoption.
     fn live_with(&self, identity: &Identity, given: Option<&String>) -> LiveObjects {
         let namespace = identity.namespace.as_str();
         let stateful_set = get(&self.stateful_sets, &identity.name, namespace);
@@ -204,7 +198,8 @@ impl Stores {
         }
     }
 
-    /// What the volumes of a cluster are called: as its StatefulSet says, or as those are that it has taken over, or is to.
+    /// Returns the cluster's volume name: from its StatefulSet, or else from the PVCs that it has adopted or is about
+    /// to adopt.
     fn volumes(
         &self,
         identity: &Identity,
@@ -223,13 +218,13 @@ impl Stores {
         }
     }
 
-    /// The cluster's NetworkPolicy, if it has one; None while that is unknown.
+    /// Returns the cluster's NetworkPolicy: `None` until the cache has synced, `Some(None)` if there is none.
     fn policy(&self, identity: &Identity) -> Option<Option<NetworkPolicy>> {
         self.policies.wait_until_ready().now_or_never()?.ok()?;
         Some(get(&self.policies, &identity.name, &identity.namespace))
     }
 
-    /// The users of a cluster, by name; None while that is unknown.
+    /// Returns the cluster's EtcdUsers, sorted by name. `None` until the cache has synced.
     #[must_use]
     pub fn users_of(&self, identity: &Identity) -> Option<Vec<Arc<EtcdUser>>> {
         self.users.wait_until_ready().now_or_never()?.ok()?;
@@ -244,7 +239,7 @@ impl Stores {
         Some(users)
     }
 
-    /// Name of the list of authorities with which members will start.
+    /// Returns the name of the trusted CA bundle in the StatefulSet's pod template.
     pub(crate) fn accepted(&self, identity: &Identity) -> Option<String> {
         let set = get(&self.stateful_sets, &identity.name, &identity.namespace)?;
         let annotations = set.spec?.template.metadata?.annotations?;
@@ -259,11 +254,11 @@ impl Stores {
     }
 }
 
-/// The same objects, and where a cluster has begun and the caches show neither those that tell how, these from the API
-/// server.
+/// Returns `live`, with the StatefulSet and ConfigMap read from the API server if the cluster is bootstrapped but the
+/// caches show neither.
 ///
 /// # Errors
-/// When it does not say.
+/// If an API request fails.
 pub(crate) async fn with_unseen<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,
@@ -289,7 +284,7 @@ where
     read(store, name, namespace).map(Arc::unwrap_or_clone)
 }
 
-/// The same for who only looks at it.
+/// Returns a shared reference to a cached object, for callers that do not need an owned copy.
 fn read<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<Arc<K>>
 where
     K: Namespaced + Send + Sync + 'static,

@@ -1,7 +1,6 @@
-//! Open connections to members.
+//! A bounded pool of connections to etcd members.
 //!
-//! Owns: which connection belongs to which pod, and which are worth their memory.
-//! Always holds: a connection belongs to one incarnation of a pod at one address.
+//! Invariants: a connection is tied to one pod UID and IP address.
 
 use std::{
     collections::BTreeMap,
@@ -20,37 +19,35 @@ use crate::{
     tls::TlsClient,
 };
 
-/// How many connections are kept. Each takes 60 KiB, most of it buffers of HTTP/2; a look at a member
-/// that has none begins with a handshake.
+/// Maximum number of pooled connections. Each uses 60 KiB, mostly HTTP/2 buffers; an evicted one costs a new handshake.
 const KEPT: usize = 64;
 
-/// Where a member is asked.
+/// The address at which a member is reached.
 #[derive(Clone, Copy, Debug)]
 pub enum Door<'a> {
-    /// In its pod.
+    /// A managed member, reached at its pod's IP address.
     Pod(&'a PodView),
-    /// Where it serves clients: somebody else runs it.
+    /// An external member, reached at its client URL.
     Url(&'a str),
 }
 
-/// Open connections to members, kept between looks: those that were used last.
+/// A least-recently-used pool of connections to members, shared between reconciles.
 ///
-/// A connection belongs to one incarnation of a pod: a pod that comes back has another UID and
-/// usually another address, and must not be confused with the one before.
+/// Connections are keyed by pod UID, so a recreated pod never reuses its predecessor's connection.
 #[derive(Clone, Default)]
 pub struct Connections {
-    /// By the pod's UID, or the URL of a member that is in none of ours.
+    /// Connections keyed by pod UID, or by URL for external members.
     by_pod: Arc<Mutex<BTreeMap<String, Open>>>,
-    /// For members that serve TLS.
+    /// The client configuration for members that serve TLS.
     tls: Option<TlsClient>,
-    /// Whether members are to serve whoever comes without it.
+    /// Whether the cluster's members may also serve clients without TLS.
     may_be_plain: bool,
-    /// The cluster's namespace and domain, in which short names are looked up as its pods do.
+    /// The DNS suffix (`NAMESPACE.svc.DOMAIN`) for resolving short host names as the cluster's pods would.
     home: Option<String>,
 }
 
 struct Open {
-    /// Where it was dialled.
+    /// The IP address or URL that was dialled.
     address: String,
     client: MemberClient,
     over_tls: bool,
@@ -58,21 +55,21 @@ struct Open {
 }
 
 impl Connections {
-    /// The same connections, with what members of one cluster want to see of those who connect, and whether they are
-    /// to serve others as well.
+    /// Returns a handle to the same pool with one cluster's TLS settings. `may_be_plain` allows falling back to
+    /// plaintext.
     #[must_use]
     pub fn over_tls(&self, tls: Option<TlsClient>, may_be_plain: bool) -> Self {
         Self { by_pod: Arc::clone(&self.by_pod), tls, may_be_plain, home: self.home.clone() }
     }
 
-    /// The same connections for a cluster in this namespace and domain: members that somebody else runs may be told by the
-    /// short names that pods there use.
+    /// Sets the namespace and domain for resolving short host names, which external members may advertise.
     #[must_use]
     pub fn within(self, namespace: &str, domain: &str) -> Self {
         Self { home: Some(format!("{namespace}.svc.{domain}")), ..self }
     }
 
-    /// What a host may be called where this operator runs.
+    /// Returns the names to try for `host`: for a short name, first qualified with the cluster's namespace, then as
+    /// given.
     pub(super) fn full_names(&self, host: &str) -> Vec<String> {
         let is_short = host.parse::<IpAddr>().is_err() && host.matches('.').count() < 2;
         let home = self.home.as_ref().filter(|_| is_short && host != "localhost");
@@ -80,17 +77,17 @@ impl Connections {
         full.into_iter().chain([host.to_owned()]).collect()
     }
 
-    /// A short name is another host in each namespace.
+    /// Returns the pool key for a URL. It includes the namespace, because a short name resolves differently in each.
     fn key_of(&self, url: &str) -> String {
         [self.home.as_deref().unwrap_or_default(), " ", url].concat()
     }
 
-    /// The connection to a pod's member, dialled when there is none.
+    /// Returns the pooled connection to the member in `pod`, dialling if there is none.
     ///
     /// # Errors
-    /// When the pod cannot be reached, in words for people.
+    /// A user-facing message if the pod is unreachable.
     pub async fn to(&self, dial: &dyn Dial, pod: &PodView) -> Result<MemberClient, String> {
-        let address = pod.ip.as_deref().ok_or("the pod has no address yet")?;
+        let address = pod.ip.as_deref().ok_or("the pod has no IP address yet")?;
         if let Some(client) = self.known(pod, address) {
             return Ok(client);
         }
@@ -98,7 +95,7 @@ impl Connections {
         let (client, over_tls) = match timeout(CONNECT_TIMEOUT, dialled).await {
             Ok(Ok(dialled)) => dialled,
             Ok(Err(why)) => return Err(why),
-            Err(_) => return Err(format!("no connection within {CONNECT_TIMEOUT:?}")),
+            Err(_) => return Err(format!("connection timed out after {CONNECT_TIMEOUT:?}")),
         };
         let open = Open {
             address: address.to_owned(),
@@ -110,10 +107,10 @@ impl Connections {
         Ok(client)
     }
 
-    /// The same for a member wherever it is.
+    /// Returns a connection to a managed or external member, dialling if there is none.
     ///
     /// # Errors
-    /// When it cannot be reached, in words for people.
+    /// A user-facing message if the member is unreachable.
     pub async fn through(&self, dial: &dyn Dial, door: Door<'_>) -> Result<MemberClient, String> {
         match door {
             Door::Pod(pod) => self.to(dial, pod).await,
@@ -121,10 +118,10 @@ impl Connections {
         }
     }
 
-    /// The connection to a member at the URL at which it serves clients.
+    /// Returns the pooled connection to the member at this client URL, dialling if there is none.
     ///
     /// # Errors
-    /// When it cannot be reached, in words for people.
+    /// A user-facing message if the member is unreachable.
     pub async fn at(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
         let (over_tls, host, port) = address(url)?;
         let (names, key) = (self.full_names(&host), self.key_of(url));
@@ -148,9 +145,11 @@ impl Connections {
             last
         };
         let dialled = timeout(CONNECT_TIMEOUT, dialled).await;
-        let dialled = dialled.map_err(|_| format!("no connection within {CONNECT_TIMEOUT:?}"))?;
+        let dialled =
+            dialled.map_err(|_| format!("connection timed out after {CONNECT_TIMEOUT:?}"))?;
         let client = dialled.ok_or(
-            "it is served over TLS, and there is no certificate for it; a cluster can begin with a snapshot of it (spec.bootstrap.restore)",
+            "it uses TLS, and the operator has no certificate for it; bootstrap the cluster \
+             from a snapshot of it instead (spec.bootstrap.restore)",
         )?;
         let client = client.map_err(|error| format!("cannot connect: {}", chain(&error)))?;
         let client = MemberClient::new(client);
@@ -160,8 +159,8 @@ impl Connections {
         Ok(client)
     }
 
-    /// The connection, and whether it is over TLS. A container reads its configuration each time it starts, and that may
-    /// be the one for pods before or after this one.
+    /// Dials a pod and returns the client and whether it uses TLS. May try both modes, because a restarted container
+    /// can load the configuration of an older or newer pod template.
     async fn dial(
         &self,
         dial: &dyn Dial,
@@ -171,7 +170,7 @@ impl Connections {
         let words = |error| format!("cannot connect: {}", chain(&error));
         let secure = async || {
             let tls = self.tls.as_ref();
-            let tls = tls.ok_or("there is no certificate to connect with")?;
+            let tls = tls.ok_or("the operator has no certificate to connect with")?;
             let dialled = dial.dial_tls(address, CLIENT_PORT, tls).await;
             dialled.map(MemberClient::new).map_err(words)
         };
@@ -186,7 +185,7 @@ impl Connections {
             };
         }
         let client = plain().await?;
-        // Only an answer tells: a connection is there before anything was said.
+        // A plaintext dial succeeds even on a TLS port, so only a request reveals the mismatch.
         if self.tls.is_some()
             && matches!(client.status().await, Err(CallFailed::Unreachable(_)))
             && let Ok(client) = secure().await
@@ -196,7 +195,7 @@ impl Connections {
         Ok((client, false))
     }
 
-    /// Whether the member of a pod lets clients in over TLS alone, though its pod was made to do without.
+    /// Whether the member accepts only TLS although its pod was created without TLS.
     pub(super) fn is_locked(&self, pod: &PodView) -> bool {
         let open = self.lock();
         pod.tls.is_none() && open.get(&pod.uid).is_some_and(|open| open.over_tls)
@@ -219,12 +218,12 @@ impl Connections {
         }
     }
 
-    /// Forgets the connection to a pod after a failure, so that the next look dials anew.
+    /// Drops the connection to a pod after a failure, so that the next use dials again.
     pub fn forget(&self, pod: &PodView) {
         self.lock().remove(&pod.uid);
     }
 
-    /// The same for a member at this URL.
+    /// Drops the connection to the member at this URL.
     pub(super) fn forget_at(&self, url: &str) {
         self.lock().remove(&self.key_of(url));
     }
@@ -246,7 +245,7 @@ mod tests {
     use super::*;
     use crate::{api::TlsMode, backend::BoxFuture, tls::Signers};
 
-    /// Counts how often it was asked, and connects only when somebody calls.
+    /// Mock dialer that counts dials and returns lazily connecting clients.
     #[derive(Default)]
     struct Dialled(AtomicUsize);
 
@@ -266,7 +265,7 @@ mod tests {
         }
     }
 
-    /// Its container has started again since, with the configuration of the next pod.
+    /// The container has restarted with the configuration of the next pod template.
     #[tokio::test]
     async fn a_member_whose_pod_had_tls_may_serve_without_it_already() {
         let names = ["demo.n.svc".to_owned()];
@@ -280,10 +279,10 @@ mod tests {
             connections.to(&Dialled::default(), &pod).await.is_ok()
         };
         assert!(answers(true).await);
-        assert!(!answers(false).await, "it has to prove who it is");
+        assert!(!answers(false).await, "no plaintext fallback when TLS is required");
     }
 
-    /// One that lets nobody in without TLS.
+    /// Mock dialer for a member that accepts only TLS.
     struct Locked;
 
     impl Dial for Locked {
@@ -327,8 +326,8 @@ mod tests {
             look_at(number).await;
         }
         assert_eq!(look_at(0).await, KEPT, "known");
-        assert_eq!(look_at(KEPT).await, KEPT + 1, "one more than are kept");
-        assert_eq!(look_at(0).await, KEPT + 1, "was used after the others");
-        assert_eq!(look_at(1).await, KEPT + 2, "had to go");
+        assert_eq!(look_at(KEPT).await, KEPT + 1, "exceeds the pool size");
+        assert_eq!(look_at(0).await, KEPT + 1, "recently used, so still pooled");
+        assert_eq!(look_at(1).await, KEPT + 2, "evicted, so dialled again");
     }
 }

@@ -1,10 +1,11 @@
-//! Whose data differs from that of a majority.
+//! Identifies corrupt members by comparing data hashes after etcd raises a CORRUPT alarm.
 //!
-//! Owns: comparing the members' databases when etcd raises a CORRUPT alarm. The alarm may name no member, or a healthy
-//! follower of a corrupt leader (`CompactHashCheck` and `PeriodicCheck` in etcd's `corrupt.go`).
-//! Always holds: nobody is called wrong but by a majority that has the same as each other, with the same history and while
-//! nothing is written: never of two. Without an alarm nothing is compared: etcd reads all keys for it, and serves nobody
-//! meanwhile, so members are asked one after the other.
+//! The alarm may name no member, or a healthy follower of a corrupt leader (`CompactHashCheck` and `PeriodicCheck` in
+//! etcd's `corrupt.go`).
+//!
+//! Invariants: a member is declared corrupt only if it differs from an agreeing majority at the same compact revision,
+//! with no concurrent writes; so never in a two-member cluster. Hashing reads all keys and blocks clients, so it runs
+//! only during an alarm, one member at a time.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ use crate::{
     quorum::quorum,
 };
 
-/// All that a member has, in short.
+/// A fingerprint of a member's key-value store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Contents {
     revision: i64,
@@ -24,7 +25,8 @@ struct Contents {
     hash: u32,
 }
 
-/// What is known by now, where that is not what was known before.
+/// Returns which members are corrupt. Compares hashes only if there is an alarm and the cached result no longer
+/// applies.
 pub(super) async fn corruption(
     observed: &Observed,
     dial: &dyn Dial,
@@ -51,7 +53,7 @@ pub(super) async fn corruption(
             found.push((report.member_id, contents));
         }
     }
-    // What was written in between would make those differ who were asked before.
+    // Drop results whose revision has since changed: a write in between would make the earlier members look different.
     let mut still = Vec::new();
     for (pod, report) in observed.answering_voters() {
         let known = found.iter().find(|(id, _)| *id == report.member_id);
@@ -65,10 +67,12 @@ pub(super) async fn corruption(
     judge(&voters, &still)
 }
 
-/// Nothing is written while there is such an alarm, unless it has just been taken back.
+/// Hashes a member's keys. Returns `None` on failure or if a write happened meanwhile, which is possible if the alarm
+/// was just disarmed.
 async fn contents(member: &MemberClient) -> Option<Contents> {
     let revision = member.revision().await.ok()?;
-    // At a revision that history was compacted up to, etcd goes by the compaction before.
+    // Revision 0 means the current one. If asked for exactly the compact revision, etcd would use the previous
+    // compaction.
     let now = 0;
     let hash = member.hash(now).await.ok()?;
     let is_same = member.revision().await.ok()? == revision;
@@ -88,7 +92,7 @@ fn judge(voters: &[u64], found: &[(u64, Contents)]) -> Corruption {
     if agree(sound) == voters.len() {
         return Corruption::Nobody;
     }
-    // One that has lost a write, or has one twice, is at another revision for good.
+    // A different revision also counts: a member that lost or duplicated a write stays at one permanently.
     let differs = |it: &Contents| it != sound && it.compact_revision == sound.compact_revision;
     let wrong: BTreeSet<u64> = found().filter(|(_, it)| differs(it)).map(|(id, _)| *id).collect();
     if wrong.is_empty() { Corruption::Unclear } else { Corruption::Of(wrong) }
@@ -98,7 +102,7 @@ fn judge(voters: &[u64], found: &[(u64, Contents)]) -> Corruption {
 mod tests {
     use super::*;
 
-    /// Whose data is wrong, where members have these hashes at these compactions; 0 for no answer.
+    /// Compares members with these `(hash, compact revision)` pairs. A hash of 0 means no response.
     fn wrong(told: &[(u32, i64)]) -> Corruption {
         let voters: Vec<u64> = (1..).take(told.len()).collect();
         let found = voters.iter().copied().zip(told);

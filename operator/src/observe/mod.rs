@@ -1,8 +1,8 @@
-//! What is: Kubernetes objects and every member's own word.
+//! The observed state of a cluster, from Kubernetes objects and the members' status responses. This is the planner's
+//! input.
 //!
-//! Owns: the picture of one cluster that the planner decides on.
-//! Always holds: the membership counts only when it came from a linearizable read; otherwise it is
-//! *unknown*, which is never read as *empty*.
+//! Invariants: the membership counts only if it came from a linearizable read. Otherwise it is *unknown*, which is
+//! never treated as *empty*.
 
 mod agents;
 mod anyway;
@@ -75,298 +75,294 @@ pub use strangers::{EarlierCluster, Stranger, foreign_pods, strangers};
 pub(crate) use strangers::{foreign_pods_named, other_operator};
 pub(crate) use views::{capacity, is_owned_by, lasting_size, requested};
 
-/// One cluster, as seen just now.
+/// A snapshot of one cluster's observed state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
-    /// Pods by ordinal.
+    /// Member pods by ordinal.
     pub pods: BTreeMap<u32, PodView>,
     /// The pods that create the data directories of a new cluster, by ordinal.
     pub seeds: BTreeMap<u32, SeedView>,
-    /// Volumes by ordinal.
+    /// PVCs by ordinal.
     pub claims: BTreeMap<u32, ClaimView>,
-    /// Those of an earlier cluster that this one is to go on with, and that are not taken over yet.
+    /// PVCs of an earlier cluster that this one is to adopt but has not adopted yet, by ordinal.
     pub left: BTreeMap<u32, ClaimView>,
     /// The StatefulSet, if there is one.
     pub stateful_set: Option<StatefulSetView>,
     /// The members' configuration files: name to content. None when the ConfigMap is not there.
     pub config: Option<BTreeMap<String, String>>,
-    /// What each pod's member says of itself, by ordinal; absent for pods without an address.
+    /// Each member's status response or error, by ordinal. Absent for pods without an IP address.
     pub reports: BTreeMap<u32, Result<MemberReport, String>>,
-    /// ID of the member that the status marks with `beganAgain`. Its answer is not among the reports.
+    /// Split brain: the ID of the member that the status marks with `beganAgain`. Its response is excluded from
+    /// `reports`.
     pub second_cluster: Option<u64>,
-    /// What each member says of its database, by ordinal, of those that answer.
+    /// Database status of each responding member, by ordinal.
     pub databases: BTreeMap<u32, Database>,
-    /// Whether less and less of them is in use: a compaction is at work.
+    /// Whether a compaction appears to be running, because a database's in-use size is shrinking.
     pub is_compacting: bool,
-    /// Members that run and serve nobody, by ordinal: the last entry that each has applied, as its
-    /// metrics tell. etcd opens its client port after a restart only once a majority has heard of it.
-    /// Asked only while the membership is unknown.
+    /// The applied index, read from metrics, of each member that runs but does not serve clients, by ordinal. A
+    /// restarted etcd opens its client port only after it has reached a quorum. Collected only while the membership is
+    /// unknown.
     pub unserved: BTreeMap<u32, u64>,
-    /// The revision that each running member has, by ordinal, as its metrics tell. One that was killed
-    /// forgets the last entry that it had applied, and not what was in it. Asked only at the same time.
+    /// The revision of each running member, read from metrics, by ordinal. Unlike the applied index, it survives a
+    /// kill. Collected only while the membership is unknown.
     pub revisions: BTreeMap<u32, u64>,
-    /// The last revision in the continuous backup. Asked only at the same time.
+    /// The last revision in the continuous backup. Collected only while the membership is unknown.
     pub logged_revision: Option<i64>,
-    /// Whose data is wrong, where etcd does not tell.
+    /// The result of comparing the members' data after a CORRUPT alarm.
     pub corruption: Corruption,
-    /// Learners that serve nobody yet and are being sent the database, by ordinal.
+    /// Ordinals of learners that are receiving a database snapshot and do not serve clients yet.
     pub receiving: BTreeSet<u32>,
-    /// Why Kubernetes makes no pod for an ordinal, in its own words.
+    /// The API server's message for each pod that it refuses to create, by ordinal.
     pub refused_pods: BTreeMap<u32, String>,
-    /// What Kubernetes refuses to have written at an object that is there, and why.
+    /// A write that Kubernetes rejected, as the operation and the API server's message.
     pub refused_write: Option<(String, String)>,
-    /// What comes before restarts that only a new release of the operator asks for, if anything does.
+    /// The reason why restarts for a new operator release must wait for other clusters, if they must.
     pub release_waits: Option<String>,
-    /// The membership.
+    /// etcd's member list, or the reason why it is unknown.
     pub membership: Membership,
-    /// Members that this operator does not run.
+    /// External members, which this operator does not run.
     pub others: Others,
-    /// Objects that are in the way and not ours.
+    /// Objects that have a name the cluster needs but belong to another owner.
     pub strangers: Vec<Stranger>,
-    /// The cluster of this name before this one, if its volumes were kept and nobody has said that a
-    /// new one may begin beside them. Looked for only before the cluster has begun.
+    /// The previous cluster with this name, if its PVCs still exist and the user has not approved adopting or ignoring
+    /// them. Checked only before bootstrap.
     pub earlier: Option<EarlierCluster>,
-    /// Those before that one, whose volumes are there too.
+    /// Clusters with this name from before `earlier` whose PVCs also still exist.
     pub still_earlier: Vec<EarlierCluster>,
-    /// The backup that the cluster is to begin with, or to have in place of what it has.
+    /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
     pub restore_request: Option<RestoreRequest>,
-    /// Whether a snapshot of it is being read.
+    /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     pub is_backed_up: bool,
-    /// What is known of its backups, where it has options for them.
+    /// The state of the cluster's backups, if `spec.backup` is set.
     pub backups: Option<Backups>,
-    /// The cluster that was made for a drill of them.
+    /// The temporary cluster of a running drill (restore test).
     pub drill: Option<DrillCluster>,
-    /// The EtcdBackup that this cluster is to prove, where it was made for a drill itself.
+    /// Name of the EtcdBackup under test, if this cluster is itself a drill cluster.
     pub proves: Option<String>,
-    /// The pod that fetches a backup, where none is to be restored any more.
+    /// A leftover restore pod, if no restore is requested any more.
     pub unwanted_restore: Option<AgentPod>,
-    /// The pod that stores every write, where nobody wants that any more.
+    /// A leftover log archiver pod, if continuous backup is no longer needed.
     pub unwanted_follower: Option<Follower>,
-    /// What is known of its certificates, where it has some.
+    /// The state of the cluster's certificates, if it uses TLS.
     pub certificates: Option<CertificatesState>,
-    /// What a cluster that was made for a drill has of its backup, if that was found out just now.
+    /// For a drill cluster, the result of comparing it with its backup in this reconcile.
     pub compared: Option<DrillStatus>,
     /// The status as last written.
     pub status: EtcdClusterStatus,
 }
 
-/// The live objects that are compared with what they should be.
+/// The cluster's live Kubernetes objects, which are compared with the desired ones to detect drift.
 #[derive(Clone, Debug, Default)]
 pub struct LiveObjects {
-    /// Members' configuration.
+    /// The ConfigMap with the members' configuration files.
     pub config_map: Option<ConfigMap>,
-    /// The members' pods.
     pub stateful_set: Option<StatefulSet>,
     /// Services by name.
     pub services: BTreeMap<String, Service>,
-    /// Disruption budget.
+    /// The PodDisruptionBudget.
     pub budget: Option<PodDisruptionBudget>,
-    /// NetworkPolicy, if there is one; None while that is unknown.
+    /// The NetworkPolicy: `None` if unknown, `Some(None)` if there is none.
     pub policy: Option<Option<NetworkPolicy>>,
-    /// Volume claims by ordinal.
+    /// PVCs by ordinal.
     pub claims: BTreeMap<u32, PersistentVolumeClaim>,
-    /// Those of an earlier cluster that this one is to go on with, and that are not taken over yet.
+    /// PVCs of an earlier cluster that this one is to adopt but has not adopted yet, by ordinal.
     pub left: BTreeMap<u32, PersistentVolumeClaim>,
-    /// What the volumes are called, where somebody has said so.
+    /// The volume name used by the existing StatefulSet or by the PVCs to adopt, if any.
     pub volumes: Option<String>,
 }
 
-/// What matters of a pod.
+/// The parts of a member's pod that the planner uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodView {
-    /// Its UID.
     pub uid: String,
-    /// Its resource version: every change gives it another one.
+    /// The pod's `resourceVersion`.
     pub revision: String,
-    /// Its address, once it has one.
+    /// The pod's IP address, once assigned.
     pub ip: Option<String>,
-    /// When it was created.
+    /// The pod's creation time.
     pub created: Option<Timestamp>,
-    /// Whether it is being deleted.
+    /// Whether the pod is being deleted.
     pub terminating: bool,
-    /// Whether its container runs.
+    /// Whether the etcd container is running.
     pub running: bool,
-    /// Why it does not run, in the kubelet's or the scheduler's words.
+    /// The kubelet's or scheduler's explanation of why the pod is not running.
     pub trouble: Option<String>,
-    /// Whether its readiness probe succeeds.
+    /// Whether the etcd container's readiness probe succeeds.
     pub ready: bool,
-    /// Since when its readiness probe, a read that needs the leader, has failed after it had
-    /// succeeded in this life of its container.
+    /// When the readiness probe, a read that needs the leader, started failing after having succeeded in this run of
+    /// the container.
     pub withdrawn: Option<Timestamp>,
-    /// Since when its container runs.
+    /// When the etcd container started.
     pub started: Option<Timestamp>,
-    /// Whether its startup probe has succeeded: etcd has read the membership from the others and
-    /// takes part, though it may serve no clients yet.
+    /// Whether the startup probe has succeeded: etcd has fetched the membership and takes part in Raft, though it may
+    /// not serve clients yet.
     pub joined: bool,
-    /// Whether it was changed for the kubelet to look at it again.
+    /// Whether the pod was modified to trigger a kubelet resync.
     pub resynced: bool,
-    /// Whether it was annotated so that the kubelet refreshes its configuration file.
+    /// Whether the pod was annotated so that the kubelet refreshes its configuration file.
     pub refreshed: bool,
-    /// The node that it was given to.
+    /// The node that the pod is scheduled on.
     pub node: Option<String>,
-    /// Times its container was started again.
+    /// The etcd container's restart count.
     pub restarts: u32,
-    /// How its container ended the last time, if it ever did.
+    /// The etcd container's last termination, if any.
     pub last_exit: Option<Exit>,
-    /// Hash of the template that it was made from, as the operator wrote it down there.
+    /// The template hash that the operator recorded in the pod.
     pub template: Option<String>,
-    /// The image that it is to run.
+    /// The etcd image in the pod's spec.
     pub image: Option<String>,
-    /// Which release's way of making pods it was made in.
+    /// Version of the operator's pod template format that the pod was created with.
     pub rendering: u32,
-    /// How its member serves clients over TLS, if it does.
+    /// The member's client TLS mode. `None` if it does not serve clients over TLS.
     pub tls: Option<TlsMode>,
-    /// Where its member listens for the others.
+    /// The member's peer listeners.
     pub peers: Listeners,
-    /// Name of the list of authorities that its member trusts.
+    /// Name of the ConfigMap with the CAs that the member trusts.
     pub accepted: Option<String>,
-    /// Whether its member has started with a configuration for other pods than this one.
+    /// Whether the member requires TLS although its pod was created without it, because it started with the
+    /// configuration for another pod template.
     pub misconfigured: bool,
-    /// Whether the user wants it restarted.
+    /// Whether the user has requested a restart of the pod.
     pub restart_asked: bool,
-    /// Whether clients are led to it: all that is in it is ready.
+    /// Whether the whole pod is ready, so that the Service sends clients to it.
     pub is_served: bool,
 }
 
 impl PodView {
-    /// Whether its container runs, and nobody has asked it to go.
+    /// Whether the etcd container is running and the pod is not being deleted.
     #[must_use]
     pub fn runs_on(&self) -> bool {
         self.running && !self.terminating
     }
 
-    /// Whether its container has ever run: then there may be data on its volume.
+    /// Whether the etcd container has ever run, in which case its volume may hold data.
     #[must_use]
     pub fn has_run(&self) -> bool {
         self.running || self.started.is_some() || self.last_exit.is_some() || self.restarts > 0
     }
 }
 
-/// How a container ended.
+/// Details of a container's termination.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exit {
-    /// Its exit code.
     pub code: i32,
-    /// The kubelet's word for it: `Error`, `Completed`, `OOMKilled`.
+    /// The kubelet's termination reason, such as `Error`, `Completed` or `OOMKilled`.
     pub reason: String,
-    /// Its last words: the end of its log.
+    /// The termination message, which is the tail of the container's log.
     pub message: String,
-    /// When.
+    /// When the container terminated.
     pub finished: Option<Timestamp>,
-    /// How long it had run.
+    /// How long the container had run.
     pub ran: Option<SignedDuration>,
 }
 
-/// What matters of a volume claim.
+/// The parts of a PVC that the planner uses.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClaimView {
-    /// Its UID.
     pub uid: String,
-    /// Its `resourceVersion`.
+    /// The PVC's `resourceVersion`.
     pub revision: String,
-    /// When it was created.
+    /// The PVC's creation time.
     pub created: Option<Timestamp>,
-    /// Whether it is being deleted.
+    /// Whether the PVC is being deleted.
     pub terminating: bool,
-    /// Whether it has a volume.
+    /// Whether the PVC is bound to a volume.
     pub bound: bool,
-    /// The size that it asks for.
+    /// The requested storage size.
     pub requested: Option<Quantity>,
-    /// The size that it has.
+    /// The actual capacity of the bound volume.
     pub capacity: Option<Quantity>,
-    /// Name of its volume, once it has one.
+    /// Name of the PersistentVolume, once assigned.
     pub volume: Option<String>,
-    /// Its StorageClass.
+    /// Name of the StorageClass.
     pub class: Option<String>,
-    /// Whether its volume can be mounted anywhere.
+    /// Whether any node can mount the volume.
     pub home: Home,
-    /// What a recovery has decided about the data on it.
+    /// How a quorum recovery chose to retain the data on this PVC, if it did.
     pub kept: Option<Kept>,
-    /// Name of the backup whose data is on it.
+    /// Name of the backup that was restored onto this PVC.
     pub restored: Option<String>,
-    /// ID of the cluster in whose place that is to begin, if there is one.
+    /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
-    /// The folder with what that one had, if it was backed up.
+    /// The data directory of the cluster being replaced, if that data has been backed up.
     pub backed_up: Option<String>,
-    /// Whether it is deleted with the cluster.
+    /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
-    /// Whose data it says that it has.
+    /// The cluster and member whose data the PVC holds, according to its annotation.
     pub data_of: Option<DataOf>,
     /// The size and pod template that the cluster had, if the PVC was created to bootstrap it.
     pub first_seed: Option<String>,
-    /// A lower number of first members, if not all seed pods could start.
+    /// A reduced number of initial members, if not all seed pods could start.
     pub seed_limit: Option<String>,
 }
 
-/// How the data of a member outlives a recovery that went on without it.
+/// How a member's data is retained after a quorum recovery that excluded the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// Its volume stays when the claim is deleted.
+    /// The PersistentVolume is retained when the PVC is deleted.
     Volume,
-    /// The operator has no right to see to that, so the claim stays, and the next member shares the
-    /// volume: each has a folder of its own.
+    /// The operator may not patch PersistentVolumes, so the PVC is kept. The next member shares the volume, using its
+    /// own data directory.
     Claim,
 }
 
-/// Whether there is a node on which a volume can be mounted, now or some day.
+/// Whether any node can mount a volume, now or in the future.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Home {
-    /// Nobody has asked, or the operator may not read it.
+    /// Not checked, or the operator lacks permission to check.
     #[default]
     Unknown,
-    /// There is one, or its zone may get one.
+    /// A suitable node exists, or the volume's zone may get one.
     There,
-    /// It was bound to machines that are no more, or is no more itself.
+    /// The volume no longer exists, or is bound to nodes that no longer exist.
     Gone,
 }
 
-/// What matters of the StatefulSet.
+/// The parts of the StatefulSet that the planner uses.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StatefulSetView {
-    /// Its UID.
     pub uid: String,
-    /// Its `resourceVersion`.
+    /// The StatefulSet's `resourceVersion`.
     pub revision: String,
-    /// Wanted pods.
+    /// The StatefulSet's `spec.replicas`.
     pub replicas: u32,
-    /// Whether it is being deleted.
+    /// Whether the StatefulSet is being deleted.
     pub terminating: bool,
-    /// Hash of its pod template.
+    /// Hash of the pod template.
     pub template: Option<String>,
-    /// The etcd image in its pod template.
+    /// The etcd image in the pod template.
     pub image: Option<String>,
-    /// Whether its controller has seen all that it says.
+    /// Whether the StatefulSet controller has observed the latest generation.
     pub up_to_date: bool,
-    /// Whether this cluster owns it: a StatefulSet of the same name may be somebody else's.
+    /// Whether this cluster owns the StatefulSet. One with the same name may belong to another owner.
     pub owned: bool,
-    /// Which release's way of making pods it has: see [`RENDERING`].
+    /// Version of the operator's pod template format: see [`RENDERING`].
     ///
     /// [`RENDERING`]: crate::resources::stateful_set::RENDERING
     pub rendering: u32,
-    /// Whether all pods that it makes ask for a restart, which then means nothing.
+    /// Whether the pod template itself has the restart annotation, in which case it is ignored on pods.
     pub asks_for_restarts: bool,
 }
 
-/// What is known of the membership.
+/// etcd's member list, or the reason why it is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Membership {
-    /// Not known, and why.
+    /// No member was queried, for example because none is running.
     #[default]
     NotAsked,
-    /// Nobody could answer for a majority.
+    /// No member could complete a linearizable read.
     Unknown {
-        /// In the words of the last member that was asked.
+        /// The error from the last member that was queried.
         why: String,
     },
-    /// A majority answers, and tells nobody without a login who is in it.
+    /// The cluster has quorum, but authentication keeps the operator from reading the member list.
     Withheld,
-    /// As a linearizable read told it.
+    /// The member list, confirmed by a linearizable read.
     Known {
         /// The cluster's ID.
         cluster_id: u64,
-        /// Every member.
         members: Vec<Member>,
     },
 }
@@ -381,7 +377,7 @@ impl Membership {
         }
     }
 
-    /// Whether a majority has just confirmed a read.
+    /// Whether a quorum has just confirmed a read.
     #[must_use]
     pub fn is_confirmed(&self) -> bool {
         matches!(self, Self::Known { .. } | Self::Withheld)
@@ -389,8 +385,8 @@ impl Membership {
 }
 
 impl Observed {
-    /// What the member in this pod says, if it answers. One that answers runs, whatever a kubelet
-    /// that is behind says of its pod.
+    /// Returns the status of the member with this ordinal, if it responded. A responding member is running, even if the
+    /// kubelet's pod status lags.
     #[must_use]
     pub fn answer_of(&self, ordinal: u32) -> Option<&MemberReport> {
         self.reports.get(&ordinal)?.as_ref().ok()
@@ -401,24 +397,24 @@ impl Observed {
         self.stateful_set.as_ref().and_then(|set| set.image.as_ref()).unwrap_or(&desired.image)
     }
 
-    /// The revision in the metrics of this member. They are read only while no majority answers.
+    /// Returns the revision from this member's metrics, which are read only while there is no quorum.
     pub(crate) fn revision_of(&self, ordinal: u32) -> Option<i64> {
         i64::try_from(*self.revisions.get(&ordinal)?).ok()
     }
 
-    /// The report of the member with this ID, if its pod answered as that very member.
+    /// Returns the status response that carries this member ID, if any.
     #[must_use]
     pub fn report_of(&self, id: u64) -> Option<&MemberReport> {
         self.all_reports().find(|report| report.member_id == id)
     }
 
-    /// What all members say of themselves, whoever runs them.
+    /// Returns the status responses of all members, including external ones.
     pub fn all_reports(&self) -> impl Iterator<Item = &MemberReport> {
         self.reports.values().flatten().chain(self.others.reports())
     }
 
-    /// Voters that answered, with their pods, in the order in which to ask them for more: the
-    /// leader first, since it answers without forwarding.
+    /// Returns the managed voters that responded, with their pods. The leader comes first, because it need not forward
+    /// requests.
     #[must_use]
     pub fn answering_voters(&self) -> Vec<(&PodView, &MemberReport)> {
         let leader = self.leader();
@@ -432,7 +428,7 @@ impl Observed {
         voters
     }
 
-    /// All voters that answered, and where, in the same order.
+    /// Returns all voters that responded, including external ones, with their endpoints. The leader comes first.
     #[must_use]
     pub fn voters_to_ask(&self) -> Vec<(Door<'_>, &MemberReport)> {
         let ours = self.answering_voters().into_iter();
@@ -447,21 +443,21 @@ impl Observed {
         all
     }
 
-    /// What the status recorded of the member with this ID.
+    /// Returns the entry of `status.members` for this member ID.
     #[must_use]
     pub fn recorded(&self, id: u64) -> Option<&MemberStatus> {
         let id = format!("{id:x}");
         self.status.members.iter().find(|member| member.id == id)
     }
 
-    /// Members that somebody else runs, as the status has them, be they silent now.
+    /// Returns the external members listed in `status.members`, whether or not they currently respond.
     pub fn recorded_others(&self, identity: &Identity) -> impl Iterator<Item = &MemberStatus> {
         let members = self.status.members.iter();
         members.filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether any of them has a vote. Once none of them answers, those that the `remove-members` annotation names do not
-    /// count: without a quorum they can never be removed.
+    /// Whether any external member is a voter. If none responds, those listed in the `remove-members` annotation are
+    /// not counted, because without quorum they can never be removed.
     #[must_use]
     pub fn others_vote(&self, identity: &Identity) -> bool {
         let any_answers = self.others.reports().next().is_some();
@@ -469,16 +465,18 @@ impl Observed {
             .any(|it| !it.learner && (any_answers || !self.others.is_dismissed(it)))
     }
 
-    /// Why the member with this ordinal does not answer, in words for people.
+    /// Returns a user-facing explanation of why the member with this ordinal is not responding.
     #[must_use]
     pub fn silence(&self, ordinal: u32) -> String {
         let Some(pod) = self.pods.get(&ordinal) else {
             let (mut strangers, suffix) = (self.strangers.iter(), format!("-{ordinal}"));
             let in_the_way = strangers.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
             return match in_the_way {
-                Some(it) => format!("a pod named {} is there and belongs to {}", it.name, it.owner),
+                Some(it) => {
+                    format!("a pod named {} already exists and belongs to {}", it.name, it.owner)
+                }
                 None => match self.refused_pods.get(&ordinal) {
-                    Some(why) => format!("Kubernetes refuses its pod: {why}"),
+                    Some(why) => format!("Kubernetes rejected its pod: {why}"),
                     None => "it has no pod".to_owned(),
                 },
             };
@@ -502,24 +500,24 @@ impl Observed {
         }
         match self.reports.get(&ordinal) {
             Some(Err(why)) => why.clone(),
-            Some(Ok(_)) => "its pod answers as another member".to_owned(),
-            None => "its pod has no address yet".to_owned(),
+            Some(Ok(_)) => "its pod responds with a different member ID".to_owned(),
+            None => "its pod has no IP address yet".to_owned(),
         }
     }
 
-    /// The same for one that somebody else runs.
+    /// Returns a user-facing explanation of why an external member is not responding.
     #[must_use]
     pub fn silence_of_other(&self, member: &Member) -> String {
         let mut answers = member.client_urls.iter().map(|url| (url, self.others.answers.get(url)));
         match answers.next() {
-            None => "it tells clients no address".to_owned(),
+            None => "it advertises no client URL".to_owned(),
             Some((url, Some(Err(why)))) => format!("{url}: {why}"),
-            Some((url, Some(Ok(_)))) => format!("{url} leads to another member"),
-            Some((url, None)) => format!("{url} was not asked yet"),
+            Some((url, Some(Ok(_)))) => format!("{url} is served by a different member"),
+            Some((url, None)) => format!("{url} has not been queried yet"),
         }
     }
 
-    /// The leader that the members agree on: the one named in the highest term.
+    /// Returns the ID of the leader reported in the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
         self.all_reports()

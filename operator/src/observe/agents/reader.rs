@@ -1,6 +1,6 @@
-//! Why the etcd that reads an imported data dir has exited.
+//! Explains the exit of the etcd sidecar that reads an imported data directory in the restore pod.
 //!
-//! It is a sidecar of the restore pod, so the kubelet restarts it and the pod does not fail.
+//! The kubelet restarts a sidecar, so the pod itself does not fail.
 
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodStatus};
 use serde_json::Value;
@@ -14,10 +14,11 @@ use crate::{
 /// After more restarts than this, the last exit is reported even while the next attempt runs.
 const TOLERATED_RESTARTS: i32 = 2;
 
-/// What etcd 3.6 prints for v2 keys in the WAL (a stack frame: the message itself is cut off) and in a Raft snapshot.
+/// Log fragments that etcd 3.6 prints for v2 keys in the WAL (a stack frame, because the message is truncated) and in a
+/// Raft snapshot.
 const V2_KEYS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
 
-/// The cause of the reader's last exit, from the first exit on. `None` once the agent has its snapshot.
+/// Returns why the etcd sidecar last exited, starting with its first exit. `None` once the agent has its snapshot.
 pub(super) fn unreadable(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
@@ -37,7 +38,9 @@ fn cause(exit: &ContainerStateTerminated) -> String {
         return "it ran out of memory: raise spec.resources.limits.memory".to_owned();
     }
     if V2_KEYS.iter().any(|it| log.contains(it)) {
-        return "it has keys of the v2 API, which etcd 3.6 and later reject: set spec.version to a release of 3.5".to_owned();
+        return "it contains v2 API keys, which etcd 3.6 and later reject: set spec.version to a \
+             3.5 release"
+            .to_owned();
     }
     let known = LastWords::of(log).map(|it| it.to_string());
     known.or_else(|| log.lines().find_map(fatal_message)).unwrap_or_else(|| {
@@ -90,7 +93,7 @@ mod tests {
             "go.etcd.io/etcd/server/v3/etcdserver.v2ToV3Request(_, _)\n\tapply_v2.go:31 +0x252";
         for (log, cause) in [
             (downgrade, "a later minor release of etcd: set spec.version"),
-            (v2, "keys of the v2 API"),
+            (v2, "v2 API keys"),
             ("panic: removed all voters\n\ngoroutine 1 [running]:", "panic: removed all voters"),
             (
                 r#"{"level":"fatal","msg":"failed to open WAL","error":"EOF"}"#,
