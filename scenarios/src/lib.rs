@@ -1,14 +1,12 @@
-//! Scenario files, and the runner that takes them through a world.
+//! The scenario test harness: the scenario file format, the runner, and the simulated and real environments (*worlds*).
 //!
-//! Owns: the language of scenario files, the runner with its verdicts, and the worlds it can run in.
-//! Always holds: a run ends with a verdict and with one line that reproduces it.
+//! Invariant: every run ends with a verdict and a command that reproduces it.
 //!
-//! Reading order: [`scenario`] (what a file says), [`world`] (what can be reached and broken in one),
-//! [`runner`], [`user`] (how a user acts and sees, in every world), [`faults`] (what goes wrong),
-//! [`witness`] (what the operator does), [`worlds`], [`report`], [`show`], [`fuzz`] (scenarios made up
-//! from seeds), [`commands`].
+//! Reading order: [`scenario`] (the file format), [`world`] (the interface to an environment), [`runner`], [`user`]
+//! (user actions and observations), [`faults`] (fault injection), [`witness`] (records the operator's calls),
+//! [`worlds`], [`report`], [`show`], [`fuzz`] (scenario generation), [`commands`].
 
-// Nobody else uses this crate: a comment is there where it says something.
+// This crate is internal, so items are documented only where that adds information.
 #![allow(missing_docs)]
 
 pub mod adapter;

@@ -1,8 +1,4 @@
-//! The scenario files that come with this program, and finding one by name or path.
-//!
-//! Owns: the list of files built in, and what an argument on the command line refers to.
-//! Always holds: what is found has been read as a scenario; what is not found is answered with what
-//! there is.
+//! The built-in scenario files, and scenario lookup by name, path or wildcard pattern.
 
 use std::path::Path;
 
@@ -11,22 +7,22 @@ use crate::{
     text::{self, NotText},
 };
 
-/// A scenario and how it is called.
+/// A parsed scenario and its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its name, or the path it was given by. Running it again by this gives the same scenario.
+    /// The built-in name or the file path. Passing it on the command line selects the same scenario.
     pub name: String,
     pub scenario: Scenario,
 }
 
-/// The files of these names, each with its text.
+/// Embeds the named scenario files as `(name, text)` pairs.
 macro_rules! built_in {
     ($($name:literal),* $(,)?) => {
         &[$(($name, include_str!(concat!("../files/", $name, ".scenario")))),*]
     };
 }
 
-/// Files built into the program, in order of names.
+/// The name and text of each built-in scenario, sorted by name.
 static BUILT_IN: &[(&str, &str)] = built_in![
     "a-drill-after-going-back",
     "a-moment-after-a-downgrade",
@@ -164,41 +160,43 @@ static BUILT_IN: &[(&str, &str)] = built_in![
     "woken-in-the-past",
 ];
 
-/// Why there is no such scenario.
+/// The reason why a scenario could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum NotFound {
-    /// The text is no scenario.
+    /// The scenario text failed to parse.
     #[error("{0}")]
     Refused(Refused),
     /// The file cannot be read.
     #[error("error: failed to read {path}: {source}")]
     Unreadable { path: String, source: NotText },
-    /// There is no scenario of this name, and no such file.
+    /// No built-in scenario or file has this name.
     #[error(
-        "error: there is no scenario `{name}`, and no file of that name{}\n  \
-         `scenarios list --short` has all names; or give the path of a file that ends in .scenario",
+        "error: there is no scenario `{name}`, and no file of that name{}\n  run `scenarios \
+         list --short` to see all names, or give the path of a .scenario file",
         .near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default()
     )]
     Unknown {
-        /// What was asked for.
+        /// The requested name.
         name: String,
-        /// What was probably meant.
+        /// The most similar built-in name, as a suggestion.
         near: Option<&'static str>,
     },
 }
 
-/// Every scenario that comes with the program, in order of names.
+/// Returns all built-in scenarios, sorted by name.
 ///
 /// # Errors
-/// When one of them is no scenario; a test keeps that from happening.
+///
+/// Fails if one does not parse, which a test prevents.
 pub fn all() -> Result<Vec<Entry>, NotFound> {
     BUILT_IN.iter().map(|(name, text)| read(name, &format!("{name}.scenario"), text)).collect()
 }
 
-/// Finds scenarios by a name, by the path of a file, or by names with `*` for any letters.
+/// Loads scenarios by built-in name, by file path, or by a name pattern with `*` wildcards.
 ///
 /// # Errors
-/// When there is none, or a text is refused.
+///
+/// Fails if nothing matches, or a scenario cannot be read or parsed.
 pub fn matching(argument: &str) -> Result<Vec<Entry>, NotFound> {
     if !argument.contains('*') || argument.contains('/') {
         return find(argument).map(|entry| vec![entry]);
@@ -208,7 +206,7 @@ pub fn matching(argument: &str) -> Result<Vec<Entry>, NotFound> {
     found.and_then(|found| if found.is_empty() { Err(unknown(argument)) } else { Ok(found) })
 }
 
-/// Whether a name is as the pattern has it.
+/// Whether `name` matches `pattern`, in which `*` stands for any characters.
 fn fits(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == name,
@@ -219,16 +217,17 @@ fn fits(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// The text of a scenario that comes with the program, as it was written.
+/// Returns the source text of a built-in scenario.
 #[must_use]
 pub fn text_of(name: &str) -> Option<&'static str> {
     BUILT_IN.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
 
-/// Finds a scenario by its name or by the path of a file.
+/// Loads a scenario by built-in name or by file path.
 ///
 /// # Errors
-/// When there is none, or its text is refused.
+///
+/// Fails if it does not exist, or cannot be read or parsed.
 pub fn find(argument: &str) -> Result<Entry, NotFound> {
     if let Some((name, text)) = BUILT_IN.iter().find(|(name, _)| *name == argument) {
         return read(name, &format!("{name}.scenario"), text);

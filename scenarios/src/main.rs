@@ -14,7 +14,7 @@ use tracing_subscriber::{EnvFilter, Layer, layer::SubscriberExt, util::Subscribe
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // A simulation says what is in the way if this comes too late; other commands need it not.
+    // If this fails, a simulation reports the error when it starts. Other commands do not need it.
     let _ = simulator::determinism::prepare_process();
     report_failed_output();
     operator::broken_pipe::exit_quietly();
@@ -22,7 +22,7 @@ fn main() -> ExitCode {
     match Cli::try_parse() {
         Ok(cli) => commands::execute(cli),
         Err(error) => {
-            // Printing can fail only when nobody reads it.
+            // Printing fails only if the output is closed.
             let _ = error.print();
             if error.use_stderr() { EXIT_BAD_INPUT.into() } else { ExitCode::SUCCESS }
         }
@@ -37,7 +37,7 @@ fn report_failed_output() {
         match text.and_then(|text| text.strip_prefix("failed printing to stdout: ")) {
             Some(why) => {
                 let mut errors = std::io::stderr();
-                // Nobody may read these either.
+                // Standard error may be unwritable too.
                 let _ = writeln!(errors, "error: failed to write to standard output: {why}");
                 std::process::exit(Verdict::Crash.exit_code().into());
             }
@@ -46,9 +46,8 @@ fn report_failed_output() {
     }));
 }
 
-/// Logs of the operator and the libraries, on standard error, when `RUST_LOG` asks for them.
-/// In virtual time they carry the time of the world. What the operator calls an error is heard in
-/// any case: a run must not pass over it.
+/// Prints the logs of the operator and libraries to standard error if `RUST_LOG` is set, with simulated timestamps in a
+/// simulation. The operator's errors are always captured, because they fail the run.
 fn show_logs() {
     let shown = EnvFilter::try_from_default_env().ok().map(|filter| {
         tracing_subscriber::fmt::layer()

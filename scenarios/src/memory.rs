@@ -1,11 +1,9 @@
-//! The memory of a process.
-//!
-//! Owns: reading it where Linux tells.
+//! Reads the memory usage of a process from `/proc`.
 
 use std::fs;
 
-/// A line of a process' status in KiB: `VmRSS:` is what is in use, `VmHWM:` the most that ever was.
-/// The process is a number, or `self`. None where the system does not tell.
+/// Reads a value in KiB from `/proc/<process>/status`, or returns `None` if it is unavailable. `process` is a PID or
+/// `self`. `line` is `VmRSS:` for the current usage or `VmHWM:` for the peak.
 #[must_use]
 pub fn memory_kib(process: &str, line: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;

@@ -21,27 +21,27 @@ use tracing_subscriber::{
 
 pub use self::plans::{Planned, Plans, take_plans};
 
-/// The invariant that an error in the operator's log violates.
+/// The name of the invariant that is violated when the operator logs an error.
 pub(crate) const LOGS_NO_ERROR: &str = "the operator reports no bug of its own";
 
 thread_local! {
     static HEARD: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// More of them tell nothing new.
+/// The maximum number of error messages that are captured per thread.
 const ENOUGH: usize = 20;
 
-/// The layer that records the errors and the plans of the operator.
+/// A `tracing` layer that captures the operator's errors and plans.
 #[derive(Debug)]
 pub struct Overhear;
 
-/// What was heard on this thread.
+/// Returns the operator's error messages that were captured on this thread.
 #[must_use]
 pub fn heard() -> Vec<String> {
     HEARD.with_borrow(Clone::clone)
 }
 
-/// The layer with its filter, so that nothing else is even made into text.
+/// Returns the capture layer, filtered so that other log events are not even formatted.
 #[must_use]
 pub fn layer<S>() -> impl Layer<S>
 where
@@ -92,7 +92,7 @@ struct Text(String);
 impl Visit for Text {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         use fmt::Write;
-        // Plans are long, and can be had from a run with logs. Writing to a String cannot fail.
+        // Skip the plan, which is long and available by rerunning with logs. Writing to a `String` cannot fail.
         let _ = match field.name() {
             "plan" => Ok(()),
             "message" => write!(self.0, "{value:?} "),
@@ -112,7 +112,7 @@ mod tests {
         let subscriber = tracing_subscriber::registry().with(layer());
         tracing::subscriber::with_default(subscriber, || {
             tracing::warn!(target: "operator::x", "a warning");
-            tracing::error!(target: "kube", "of somebody else");
+            tracing::error!(target: "kube", "an error from a library");
             tracing::error!(target: "operator::x", plan = "long", finding = 7, "a bug");
         });
         assert_eq!(heard(), ["a bug finding=7 "]);

@@ -1,8 +1,7 @@
-//! What goes on beside the changes of a made-up story.
+//! Inserts concurrent activities into the steps of a generated scenario, such as a second cluster, a quota, an EtcdUser
+//! or restore drills.
 //!
-//! Owns: lines that are put between those of a step: a second cluster, a rule of the house, a tenant, drills.
-//! Always holds: what each expects comes after `heal everything`. Where no step fits, the story stays as it is.
-//! Deliberately does not know: what a story is about.
+//! Invariants: the inserted expectations come after `heal everything`. If no step fits, the scenario is unchanged.
 
 use chaos::Span;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
@@ -24,34 +23,35 @@ use crate::scenario::{
     slot::Value,
 };
 
-/// One that a theme is about.
+/// A concurrent activity that a scenario theme can require.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Aside {
     /// See [`switch_tls`].
     SwitchOfTls,
-    /// See [`admit_tenant`].
+    /// See [`add_etcd_user`].
     Tenant,
     /// See [`schedule_drills`].
     Drills,
 }
 
-/// How often the user has cert-manager sign when he switches TLS.
+/// The probability that a TLS change switches to certificates issued by cert-manager.
 const ISSUED: f64 = 0.3;
 
-/// How often the user pauses the cluster for a moment while things go wrong, and how often restarts wait for his approval
-/// as shortly, or he has all members restarted.
+/// The probabilities that, during faults, the user pauses the cluster, holds restarts for approval, or restarts all
+/// members.
 const PAUSED: f64 = 0.04;
 const HELD: f64 = 0.04;
 const RESTARTED: f64 = 0.04;
 
-/// How often every write is stored beside scheduled backups, so that drills go through the log.
+/// The probability that continuous backup is enabled along with scheduled backups, so that drills replay the write log.
 const FOLLOWED: f64 = 0.5;
 
-/// Milliseconds until a drill has passed: the kubelet lets a pod that has failed a few times wait for up to five minutes.
+/// Milliseconds allowed for a restore drill to pass. The kubelet's crash back-off can delay a pod by up to five
+/// minutes.
 const DRILLED: u64 = 600_000;
 
-/// One of the steps between the first and the last in which things go wrong until all is healed, and where that
-/// is.
+/// Picks a random step, other than the first and the last, that satisfies `fits` and contains `heal everything`.
+/// Returns the step and the index of that instruction.
 fn change_with_faults<'a>(
     steps: &'a mut [Step],
     random: &mut SmallRng,
@@ -73,7 +73,7 @@ fn first_heal(step: &Step) -> Option<usize> {
     step.instructions.iter().position(|it| *it == Instruction::Do(Action::Heal))
 }
 
-/// The user changes how clients connect, some time before all is to be well.
+/// Inserts a change of the client TLS mode into a random step, before its faults are healed.
 pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRng) {
     let other = if has_tls { &DISABLE_TLS } else { &REQUIRE_TLS };
     let mode = [other, &PREFER_TLS].choose(random).copied();
@@ -93,14 +93,16 @@ pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRn
         step.instructions.insert(later, ANOTHER_AUTHORITY.once());
     }
     step.instructions.insert(at, ISSUE.once());
-    // From then on members restart whenever he signs, and as clients come to trust him.
+    // Members restart whenever cert-manager issues a certificate or clients pick up its CA, so the cluster is not
+    // stable.
     let lasts = |it: &Instruction| matches!(it, Instruction::Expect(Expectation::Stays { .. }));
     for step in steps {
         step.instructions.retain(|it| !lasts(it));
     }
 }
 
-/// The user keeps the operator from the cluster while things go wrong, and lets it go on before all is to be well.
+/// Occasionally pauses the cluster or holds restarts until a step's faults are healed, or requests a restart of all
+/// members.
 pub(super) fn keep_hands_off(steps: &mut [Step], random: &mut SmallRng) {
     let (first, last) = match random.random::<f64>() {
         it if it < PAUSED => (&PAUSE, Some(&RESUME)),
@@ -116,10 +118,10 @@ pub(super) fn keep_hands_off(steps: &mut [Step], random: &mut SmallRng) {
     step.instructions.insert(at, first.once());
 }
 
-/// An administrator limits what may be made while things go wrong. Until he takes that back, Kubernetes refuses
-/// new pods or new volumes, and nobody who serves may be given up for one.
+/// Adds a ResourceQuota or LimitRange that rejects new PVCs or pods until a step's faults are healed. Meanwhile the
+/// operator must not take down a serving member that it cannot replace.
 pub(super) fn make_a_rule(steps: &mut [Step], random: &mut SmallRng) {
-    // No moment is stored while the pod for that is refused.
+    // A restore target cannot be archived while the log archiver pod is rejected.
     let fits = |step: &Step| !step.instructions.contains(&NOTE_MOMENT.once());
     let Some((step, healed)) = change_with_faults(steps, random, fits) else {
         return;
@@ -132,15 +134,15 @@ pub(super) fn make_a_rule(steps: &mut [Step], random: &mut SmallRng) {
     step.instructions.insert(at, MAKE.with(rule));
 }
 
-/// The cluster is backed up on schedule while things go wrong, and each backup restored and compared once all is well.
-/// Clients that come by a label must not get there.
+/// Schedules backups during a step's faults and expects two restore drills to pass afterwards. Also adds a user's
+/// Service with its own label selector, which must not route clients to the drill cluster.
 pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
     let [Some(every), Some(stored), Some(within)] =
         [120_000, 10_000, DRILLED].map(Span::from_millis)
     else {
         return;
     };
-    // Other steps take the cluster away, or have a backup of their own in mind.
+    // Other steps delete the cluster or depend on a specific backup.
     let fits = |step: &Step| is_change(step) && serves(step);
     let Some((step, _)) = change_with_faults(steps, random, fits) else {
         return;
@@ -150,13 +152,13 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
         before.push(STORE_WRITES.with([Value::Span(stored)]));
     }
     step.instructions.splice(0..0, before);
-    // The second needs the first to have cleaned up, and has a backup before its own to begin with.
+    // The second drill checks that the first one cleaned up, and runs with an older backup in the store.
     let passes = Instruction::Expect(Expectation::Drilled { within });
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// The last place for a wish in a step. A status that has not heard of it yet would be taken for the end of it, so
-/// everybody waits for a while afterwards.
+/// Returns the index of the last `wait` before `healed`, which is the latest position for a user request. Without a
+/// wait after the request, a stale status would look as if the request were complete.
 fn before_the_last_wait(step: &Step, healed: usize) -> Option<usize> {
     step.instructions[..healed]
         .iter()
@@ -167,15 +169,15 @@ fn is_change(step: &Step) -> bool {
     step.title.strip_prefix("change ").is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
-/// Nobody is served by a cluster that is stopped.
+/// Whether the step expects the cluster to have at least one member.
 fn serves(step: &Step) -> bool {
     step.instructions.iter().any(
         |it| matches!(it, Instruction::Expect(Expectation::Members { count, .. }) if *count > 0),
     )
 }
 
-/// An application gets a certificate while things go wrong, and reaches nothing with it once its EtcdUser is deleted.
-/// etcd goes on asking everybody who he is.
+/// Creates an EtcdUser during a step's faults. Expects its certificate to be accepted, and to be denied once the
+/// EtcdUser is deleted. etcd authentication stays enabled.
 pub(super) fn admit_tenant(steps: &mut [Step], random: &mut SmallRng) {
     let Some(within) = Span::from_millis(CONVERGES) else {
         return;
@@ -190,8 +192,7 @@ pub(super) fn admit_tenant(steps: &mut [Step], random: &mut SmallRng) {
     step.instructions.insert(at, CREATE_TENANT.once());
 }
 
-/// A second cluster that is there from the beginning and wants something while things go wrong with
-/// the first.
+/// Adds a second EtcdCluster that exists from the first step and is scaled up while the main cluster has faults.
 pub(super) fn put_beside(steps: &mut [Step], random: &mut SmallRng) {
     let [create, _, .., _] = steps else {
         return;
@@ -208,8 +209,8 @@ pub(super) fn put_beside(steps: &mut [Step], random: &mut SmallRng) {
     change.instructions.insert(at, SCALE_BESIDE.with([Value::Number(2)]));
 }
 
-/// Waits for the second cluster once everything is healed, and tells where that is. An operator that
-/// still works for it is not at rest, as the first may expect it.
+/// Inserts an expectation for the second cluster right after `heal everything`, and returns the index of the heal. It
+/// comes first because later expectations may require an idle operator.
 fn await_beside(step: &mut Step, count: u32) -> Option<usize> {
     let healed = first_heal(step)?;
     let within = Span::from_millis(CONVERGES)?;

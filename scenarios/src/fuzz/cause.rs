@@ -15,13 +15,13 @@ use crate::{
 /// A planner that has spent this long on one action or waiting reason without settling is stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
-/// Invariants that unrelated bugs violate, so that only the evidence tells the bugs apart.
+/// Invariants that unrelated bugs can violate. Their failures are also grouped by the violation's evidence text.
 const SPLIT_BY_EVIDENCE: &[&str] = &[LOGS_NO_ERROR, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
 
-/// Later words of a message are details, such as the list of objects that are left.
+/// The maximum number of words of a message that are used for grouping. Later words are details, such as object lists.
 const MAX_WORDS: usize = 24;
 
-/// Two failures with equal causes count as one bug.
+/// The key for grouping failed runs. Two failures with equal causes count as one bug.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Cause {
     pub verdict: String,
@@ -34,7 +34,7 @@ pub struct Cause {
 }
 
 impl Cause {
-    /// Decides the cause of a failed run. This is the only place that defines "the same bug".
+    /// Derives the cause of a failed run. This is the only place that decides whether two failures are the same bug.
     pub(super) fn of(outcome: &Outcome, clues: &Clues) -> Self {
         let verdict = outcome.verdict.to_string();
         if let Some(violation) = outcome.violations.first() {
@@ -46,7 +46,8 @@ impl Cause {
             let rule = offending.and_then(|call| call.rule.clone());
             return Self { verdict, what, rule, call: offending.map(|call| call.kind.clone()) };
         }
-        // A stuck planner fails whichever expectation comes next, so the symptom would split one bug.
+        // A stuck planner fails whichever expectation comes next, so grouping by symptom would report one bug several
+        // times.
         match clues.stuck().filter(|_| outcome.verdict == Verdict::Liveness) {
             Some((step, rule)) => {
                 Self { verdict, what: format!("the planner is stuck at {step}"), rule, call: None }
@@ -57,7 +58,7 @@ impl Cause {
         }
     }
 
-    /// The cause of a failure of which only a message is known.
+    /// Builds a cause from a failure message alone, for runs without recorded events.
     pub(crate) fn of_message(verdict: Verdict, message: &str) -> Self {
         Self { verdict: verdict.to_string(), what: masked(message), rule: None, call: None }
     }
@@ -71,8 +72,7 @@ impl fmt::Display for Cause {
     }
 }
 
-/// A message without what differs between seeds: the scenario line that it quotes first, and
-/// numbers, IDs and member names.
+/// Removes the seed-specific parts of a message: the leading quoted scenario line, numbers, IDs and member names.
 fn masked(message: &str) -> String {
     let after_quote = message.strip_prefix('`').and_then(|rest| rest.split_once('`'));
     let words = after_quote.map_or(message, |(_, rest)| rest).split_whitespace();
@@ -83,7 +83,7 @@ fn masked(message: &str) -> String {
     words.join(" ")
 }
 
-/// The data from the events of a run that [`Cause::of`] needs.
+/// The planner steps and destructive calls of a run, which [`Cause::from_outcome`] uses to classify a failure.
 #[derive(Debug, Default)]
 pub(super) struct Clues {
     cluster: String,
@@ -95,10 +95,10 @@ pub(super) struct Clues {
     now: Duration,
 }
 
-/// An action or a waiting reason, with its rule.
+/// The name of a planner action or waiting reason, and the planner rule that produced it.
 type Step = (String, Option<String>);
 
-/// A call of the operator that can cost data.
+/// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
 #[derive(Debug)]
 struct Suspect {
     seen_at: Duration,
@@ -141,16 +141,16 @@ impl Clues {
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
-    /// The step on which a stuck planner has spent the most time. The last step would not do: a
-    /// planner that gives up and starts over is at a different point of that cycle in each seed.
+    /// Returns the step on which the planner spent the most time, if that is at least [`STUCK_TIMEOUT`]. The last step
+    /// is not used, because a planner in a retry cycle stops at a different point in each seed.
     fn stuck(&self) -> Option<Step> {
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
         (*spent >= STUCK_AFTER).then(|| step.clone())
     }
 }
 
-/// A rule counts only if its action makes the call: one that merely ran at the same time differs
-/// from seed to seed.
+/// Parses a destructive call and attributes it to the planner rule whose action makes such requests. Rules that only
+/// ran at the same time are ignored, because they differ between seeds.
 fn suspect(text: &str, snapshot: &ClusterSnapshot) -> Suspect {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = text.split(' ').collect();
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
     use crate::{overheard::Plans, run::Ran};
 
-    /// Clues from observations, each with its second, its plan and its destructive call.
+    /// Builds a `FailureContext` from `(second, plan, destructive call)` observations.
     fn clues(observations: &[(u64, Planned, Option<&str>)]) -> Clues {
         let mut clues = Clues::for_cluster("demo");
         for (second, plan, call) in observations {

@@ -30,16 +30,16 @@ pub struct Coverage {
     waiting_reasons: BTreeMap<String, u64>,
 }
 
-/// The coverage of one of the three lists.
+/// Coverage of one category: planner rules, actions or waiting reasons.
 #[derive(Debug, Serialize)]
 pub(crate) struct Section<'a> {
     #[serde(skip)]
     pub title: &'static str,
     pub total: usize,
     pub reached: &'a BTreeMap<String, u64>,
-    /// Never reached, and not exempt.
+    /// The names that no run reached and that are not exempt.
     pub never_reached: Vec<&'static str>,
-    /// Never reached and exempt, with the reason.
+    /// The exempt names that no run reached, each with the reason for its exemption.
     pub exempt: BTreeMap<&'static str, &'static str>,
 }
 
@@ -67,7 +67,7 @@ impl Coverage {
         *self == Self::default()
     }
 
-    /// Rules, actions and waiting reasons, in this order.
+    /// Returns the coverage of planner rules, actions and waiting reasons, in this order.
     pub(crate) fn sections(&self) -> [Section<'_>; 3] {
         let rules: Vec<_> = rule_names().collect();
         [
@@ -82,7 +82,7 @@ impl Coverage {
         ]
     }
 
-    /// Whether everything that is not exempt was reached.
+    /// Whether every rule, action and waiting reason that is not exempt was reached.
     pub(crate) fn is_complete(&self) -> bool {
         self.sections().iter().all(|section| section.never_reached.is_empty())
     }

@@ -2,7 +2,7 @@
 
 use std::{mem::MaybeUninit, time::Duration};
 
-/// User and system time of all threads so far, or `None` if the system does not report it.
+/// Returns the user and system CPU time of all threads so far, or `None` if `getrusage` fails.
 #[expect(unsafe_code, reason = "the standard library has no CPU clock")]
 pub(crate) fn cpu_time() -> Option<Duration> {
     let mut usage = MaybeUninit::<libc::rusage>::zeroed();

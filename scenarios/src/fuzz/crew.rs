@@ -1,9 +1,7 @@
-//! Processes that run a campaign.
+//! A pool of worker processes that runs the tasks of a fuzzing campaign.
 //!
-//! Owns: a number of workers, handing each the next task when it is done with one.
-//! Always holds: every task that was handed out comes back as an outcome, also when its process hung
-//! or died; when time is up, what has come in by then is still told.
-//! Deliberately does not know: what a run does, and what becomes of outcomes.
+//! Invariants: a task whose worker hangs or dies is reported as a crash. Results that arrived before the time limit are
+//! still delivered.
 
 use std::{
     io,
@@ -24,23 +22,24 @@ use super::{
 };
 use crate::report::Verdict;
 
-/// What a crew is made of.
+/// Runs fuzzing tasks in parallel worker processes.
 #[derive(Clone, Debug)]
 pub struct Crew {
-    /// Processes at the same time.
+    /// The number of concurrent worker processes.
     pub jobs: u32,
-    /// Arguments that make this program a [`Worker`].
+    /// Command-line arguments that start this executable as a [`Worker`].
     pub arguments: Vec<String>,
-    /// Time on the wall after which a run is held to hang.
+    /// The wall-clock timeout after which a run counts as hung.
     pub limit: Duration,
 }
 
 impl Crew {
-    /// Runs the tasks until `is_over`; `hear` is told of each outcome as it comes, and says whether
-    /// to go on.
+    /// Runs the tasks until `is_over` returns true. Calls `hear` with each result as it arrives, and stops if that
+    /// returns false.
     ///
     /// # Errors
-    /// When no process can be started.
+    ///
+    /// Fails if a worker process cannot be spawned.
     pub fn run(
         &self,
         tasks: impl Iterator<Item = Task> + Send,

@@ -1,8 +1,9 @@
-//! A story that ends where its rule was broken.
+//! Truncates a scenario shortly after its invariant violation.
 //!
-//! Owns: the first thing to try with a failure of safety. What follows it is the slowest part of a run: a cluster that
-//! is damaged keeps its operator busy until every expectation has run out of time.
-//! Always holds: no expectation gets less time, so a right operator passes what is left.
+//! This is the first shrinking step for a safety failure. The rest of the run is its slowest part, because a damaged
+//! cluster keeps the operator busy until every expectation has timed out.
+//!
+//! Invariant: no timeout is shortened, so a correct operator passes the truncated scenario.
 
 use std::time::Duration;
 
@@ -13,24 +14,25 @@ use crate::{
     scenario::{Action, Instruction, Scenario, Span},
 };
 
-/// A moment of a story.
+/// A point in a scenario run: a step and the time since that step began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// The step, from 0.
+    /// The zero-based index of the step.
     pub step: usize,
-    /// Whole seconds since it began.
+    /// Whole seconds since the step began.
     pub after_s: u64,
 }
 
 impl Position {
-    /// Where a time is among steps that began at these.
+    /// Converts the run time `at` to a position, given the start time of each step.
     pub(super) fn of(at: Duration, steps: &[Duration]) -> Option<Self> {
         let step = steps.iter().rposition(|began| *began <= at)?;
         Some(Self { step, after_s: (at - steps[step]).as_secs() })
     }
 }
 
-/// The scenario up to each line of the step that takes time, and a wait for the moment in its place; the shortest first.
+/// Returns truncated copies of `scenario`, shortest first. Each replaces a wait or expectation of the failing step, and
+/// everything after it, with one wait that lasts until just after `at`.
 pub(super) fn endings(scenario: &Scenario, at: Position) -> Vec<Scenario> {
     let mut left = Duration::from_secs(at.after_s) + AFTERWARDS;
     let mut endings = Vec::new();

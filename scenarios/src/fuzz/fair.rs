@@ -1,8 +1,6 @@
-//! Which schedules prove something.
+//! Checks that a scenario is *fair*, which means that a correct operator can pass it.
 //!
-//! Owns: what has to hold of a scenario so that a right operator passes it.
-//! Always holds: a fair scenario that fails shows a bug, of the operator or of the world.
-//! Deliberately does not know: how scenarios are made or made smaller.
+//! A fair scenario that fails shows a bug in the operator or in the test environment.
 
 use chaos::fault::{Target, Trigger};
 
@@ -10,11 +8,12 @@ use crate::scenario::{
     Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE, story::Story,
 };
 
-/// Checks that whatever is expected is expected of a world in which nothing is wrong any more, and
-/// that no more than one member loses its data at a time, out of three or more.
+/// Checks that a correct operator can pass the scenario: expectations come after faults are healed, and at most one
+/// member of three or more loses its data at a time.
 ///
 /// # Errors
-/// Says what is not fair.
+///
+/// Returns the reason why the scenario is unfair.
 pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
     if scenario.unscripted {
         return super::unscripted::check(scenario);
@@ -30,9 +29,10 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
     told.try_for_each(|instruction| state.tell(instruction))
 }
 
-/// Whether each expectation of words in the smaller scenario still has its cause. Which line that is cannot be told, so
-/// it is all that was done since the members were last counted, to a cluster of the same size. Without its cause, no
-/// operator says the words.
+/// Whether shrinking `larger` to `smaller` kept the actions that lead to each expected status message or condition.
+///
+/// The responsible action is unknown, so the cluster size and all actions since the last member-count expectation must
+/// be the same. Otherwise even a correct operator would not report the expected status.
 pub(super) fn keeps_causes(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = causes(larger);
     causes(smaller).iter().all(|cause| known.contains(cause))
@@ -53,7 +53,7 @@ fn causes(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
     causes
 }
 
-/// It is not true of every cluster that is well.
+/// Whether the expectation holds only after specific actions, rather than for every healthy cluster.
 fn needs_a_cause(expectation: &Expectation) -> bool {
     match expectation {
         Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
@@ -66,11 +66,11 @@ fn needs_a_cause(expectation: &Expectation) -> bool {
 
 struct State {
     story: Story,
-    /// A fault may still last, or come.
+    /// Whether a fault may still be active or pending.
     wrong: bool,
-    /// Members that have lost their data since all was well.
+    /// The number of members that lost their data since the cluster was last healthy.
     lost: u32,
-    /// A majority may lose its data: there are no clients who could miss it, and the user approves.
+    /// Whether a majority may lose its data: there is no client traffic, and the user approves a quorum recovery.
     may_lose_quorum: bool,
 }
 
@@ -84,7 +84,7 @@ impl State {
                     self.lost = self.lost.saturating_add(if is_many { 2 } else { 1 });
                 }
                 if self.story.claims_go {
-                    self.lost = u32::MAX; // Whatever ends a pod may take the last copy.
+                    self.lost = u32::MAX; // Any pod termination may destroy the last copy.
                 }
                 let announced = strike.trigger != Trigger::Now;
                 let lasts = strike.fault.lasts().is_some() || strike.fault.call().is_some();
@@ -94,20 +94,21 @@ impl State {
             Instruction::Do(_) => {}
             Instruction::Expect(expectation) => self.expect(expectation)?,
         }
-        // What makes no sense is refused by whoever reads it.
+        // The parser rejects invalid instructions, so the error can be ignored here.
         let _ = self.story.tell(instruction);
         let is_too_much = self.lost > 1 || (self.lost == 1 && self.story.least < 3);
         if is_too_much && !self.may_lose_quorum {
-            return Err("data is lost that a right operator cannot bring back");
+            return Err("more data is lost than a correct operator can recover");
         }
         Ok(())
     }
 
     fn expect(&mut self, expectation: &Expectation) -> Result<(), &'static str> {
         if self.story.refuses() {
-            return Err("something is expected while Kubernetes refuses new pods or volumes");
+            return Err("an expectation is checked while Kubernetes rejects new pods or PVCs");
         }
-        let late = "something is expected while things may go wrong: `heal everything` comes first";
+        let late =
+            "an expectation is checked while faults may be active; put `heal everything` before it";
         match expectation {
             Expectation::Members { .. } if self.wrong => Err(late),
             Expectation::Members { .. } => {
@@ -117,7 +118,8 @@ impl State {
             Expectation::Beside { .. } if self.wrong => Err(late),
             Expectation::Stays { .. } if self.wrong || self.lost > 0 => Err(late),
             Expectation::Stays { .. } if self.story.awaits_signer => {
-                Err("nothing moves is expected while members get another certificate")
+                Err("the cluster is expected to stay unchanged while members restart for a new \
+                     certificate")
             }
             Expectation::NothingLeft { .. } | Expectation::OnlyVolumesLeft { .. } if self.wrong => {
                 Err(late)

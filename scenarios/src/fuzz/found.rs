@@ -1,8 +1,6 @@
-//! A failure that a campaign found, as it is written down.
+//! A failure found by fuzzing, with its saved scenario file and the command that reproduces it.
 //!
-//! Owns: the name of its file, the story on top of its scenario, and the line that runs it.
-//! Always holds: whoever writes it down, and however often, it is the same file and the same line.
-//! Deliberately does not know: when it is written, and how it was made small.
+//! Invariant: the same failure always gets the same file name and command.
 
 use std::path::{Path, PathBuf};
 
@@ -15,33 +13,33 @@ use crate::{
     scenario::{Action, Instruction, RunAs, Scenario},
 };
 
-/// A failure with its smallest scenario.
+/// A failed fuzzing run and its smallest known reproducing scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Found {
     pub attempt: Attempt,
-    /// The file with the smallest scenario.
+    /// The path of the file with the smallest failing scenario.
     pub scenario: String,
     pub faults: usize,
-    /// Smaller scenarios that were tried.
+    /// The number of candidate scenarios that shrinking ran.
     pub tried: u32,
-    /// The command that runs it.
+    /// The command that reproduces the failure.
     pub reproduce: String,
     /// The number of instructions in the scenario.
     pub lines: usize,
     /// Whether an earlier campaign saved the file. Such a file is never changed.
     pub is_saved: bool,
-    /// Whether the time for shrinking was used up before this failure's turn.
+    /// Whether shrinking was skipped because its time budget was used up by other failures.
     #[serde(default)]
     pub shrink_skipped: bool,
 }
 
-/// The file that a failing seed is written to.
+/// Returns the path at which the scenario of a failing seed is saved.
 #[must_use]
 pub fn file(folder: &Path, seed: u64) -> PathBuf {
     folder.join(format!("fuzz-{seed}.scenario"))
 }
 
-/// The command that runs such a file.
+/// Returns the `scenarios run` command that replays a saved scenario file.
 #[must_use]
 pub fn reproduce(file: &Path, seed: u64, planted: Option<&'static Plant>) -> String {
     let (file, seed) = (file.to_string_lossy(), seed.to_string());
@@ -51,7 +49,7 @@ pub fn reproduce(file: &Path, seed: u64, planted: Option<&'static Plant>) -> Str
     reproduce::join(&words)
 }
 
-/// How many faults a scenario has.
+/// Returns the number of fault instructions in a scenario.
 #[must_use]
 pub fn faults(scenario: &Scenario) -> usize {
     let told = scenario.steps.iter().flat_map(|it| &it.instructions);
@@ -63,7 +61,8 @@ pub(crate) fn lines(scenario: &Scenario) -> usize {
     scenario.steps.iter().map(|step| step.instructions.len()).sum()
 }
 
-/// The scenario with what became of it on top, and with what it takes for that to happen again.
+/// Returns a copy of `scenario` for saving, with a header comment that describes the failure and with the seed and
+/// planted bug that reproduce it.
 #[must_use]
 pub fn written(
     scenario: &Scenario,
@@ -72,7 +71,7 @@ pub fn written(
     is_smaller: bool,
 ) -> Scenario {
     let reason = failed.reason.as_deref().unwrap_or_default();
-    let smaller = if is_smaller { ", and made smaller" } else { "" };
+    let smaller = if is_smaller { ", then shrunk" } else { "" };
     let story = vec![
         format!("Found by `scenarios fuzz`, seed {}{smaller}.", failed.seed),
         format!("{}: {}", failed.symptom.verdict, reason.replace('\n', " ").trim()),
@@ -87,7 +86,7 @@ pub fn written(
 
 #[cfg(test)]
 impl Found {
-    /// A safety failure whose reason and cause are `what`.
+    /// Builds a test safety failure with `what` as its reason and cause.
     pub(crate) fn sample(seed: u64, what: &str) -> Self {
         let verdict = crate::report::Verdict::Safety;
         let attempt = Attempt {

@@ -1,10 +1,9 @@
-//! A scenario from a seed.
+//! Generates a scripted scenario from a seed.
 //!
-//! Owns: what a made-up scenario begins with, and which parts it has: changes under faults, its theme, and
-//! what comes along by chance, such as a second cluster or an error of somebody.
-//! Always holds: the scenario makes sense, and its schedule is fair (see [`super::fair`]): what it
-//! expects is what a right operator brings about.
-//! Deliberately does not know: what happens in each step; that is the [`Story`]'s, and what goes on beside it is an aside.
+//! This module chooses the initial cluster, the theme and optional extras such as a second cluster or a user error.
+//! [`ScenarioGenerator`] writes the individual steps.
+//!
+//! Invariant: every generated scenario is valid, and a correct operator passes it (see [`super::fairness`]).
 
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{
@@ -28,42 +27,43 @@ use crate::{
     },
 };
 
-/// How often there is a second cluster.
+/// The probability that a scenario has a second cluster.
 const ANOTHER: f64 = 0.15;
 
-/// How often clients are busy. Answering them is a fifth of what a story costs, and a few writes show most losses.
+/// The probability of heavy client traffic. It takes a fifth of a run's time, and light traffic reveals most data loss.
 const BUSY: f64 = 0.25;
 
-/// How often there is a database that takes its time to be copied.
+/// The probability that the database is pre-filled, so that copying it takes noticeable time.
 const FILLED: f64 = 0.07;
 
-/// How often databases may become only as large as their volumes allow.
+/// The probability that the etcd backend quota is derived from the volume size.
 const QUOTA_FOLLOWS: f64 = 0.5;
 
-/// How often a cluster goes back to its backup in place although the story is about something else.
+/// The probability of an in-place restore in a scenario whose theme does not require one.
 const GOES_BACK: f64 = 0.06;
 
-/// How often clients connect over TLS from the beginning, and how often the user switches it on or off, in such a story.
+/// The probabilities of starting with client TLS and of changing the TLS mode, unless the theme decides.
 const TLS: f64 = 0.15;
 const ANOTHER_MODE: f64 = 0.1;
 
-/// How often an administrator makes a rule that no new pod or volume meets, and takes it back.
+/// The probability that a ResourceQuota or LimitRange temporarily rejects all new pods or PVCs.
 const RULED: f64 = 0.15;
 
-/// How often somebody errs, with nothing else wrong that day.
+/// The probability of a step in which the user makes a mistake while no fault is active.
 const ERRS: f64 = 0.06;
 
-/// How often backups and drills are scheduled in a story about something else.
+/// The probability of scheduled backups and restore drills in a scenario whose theme does not require them.
 const SCHEDULED: f64 = 0.03;
 
-/// How often a mesh has its container in every pod, and how often a policy refuses pods without an owner.
+/// The probabilities of a service mesh sidecar in every pod, and of an admission policy that rejects pods without an
+/// owner.
 const MESHED: f64 = 0.05;
 const OWNED: f64 = 0.1;
 
 const OLD: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 21 };
 const NEW: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 
-/// The scenario of a seed, with faults of these kinds.
+/// Generates the scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
 pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let (theme, seed) = (Theme::of(seed), Seed(seed).derive("fuzz"));
@@ -127,7 +127,8 @@ fn cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
     }
 }
 
-/// Changes under faults, one less where the theme brings faults of its own, and then what it is about.
+/// Generates the steps: the theme's opening, one to three changes under faults, then the theme's own steps. A theme
+/// with its own steps gets at most two changes.
 fn steps(story: &mut Story, theme: &Theme, people: &mut SmallRng) -> Vec<Step> {
     let mut steps = (theme.begin)(story);
     let changes = people.random_range(1..=if theme.aside.is_some() { 3 } else { 2 });
@@ -136,12 +137,13 @@ fn steps(story: &mut Story, theme: &Theme, people: &mut SmallRng) -> Vec<Step> {
         steps.push(story.err(people.random_bool(0.3)));
     }
     steps.extend((theme.middle)(story));
-    // What comes back is compared with the moment, once one was noted.
+    // Once a restore target is recorded, restored data is compared with that target, so a restore from a backup would
+    // fail.
     if story.may_go_back() && !story.has_noted_a_moment() {
         steps.push(story.go_back());
     }
     steps.extend((theme.end)(story));
-    // Chance may bring what the theme brings too, and no two steps may have one title.
+    // A random step can duplicate a theme's step, and step titles must be unique.
     for later in 1..steps.len() {
         if steps[..later].iter().any(|it| it.title == steps[later].title) {
             steps[later].title.push_str(", once more");
@@ -150,7 +152,8 @@ fn steps(story: &mut Story, theme: &Theme, people: &mut SmallRng) -> Vec<Step> {
     steps
 }
 
-/// Most scenarios take place in a plain cluster. `shares_volumes` asks for volumes that every node can mount.
+/// Draws the Kubernetes setup for a seed, which is usually the default one. `shares_volumes` forces volumes that every
+/// node can mount.
 pub(super) fn surroundings_of(seed: Seed, shares_volumes: bool) -> Surroundings {
     let mut random = seed.stream("surroundings");
     let volumes = match random.random_range(0..10) {
@@ -193,7 +196,7 @@ mod tests {
 
     #[test]
     fn nearly_every_story_tells_of_its_theme() {
-        // In the order of the rows; `|` parts two ways to tell one.
+        // One marker per theme, in the order of `THEMES`; `|` separates alternatives.
         let signs: [&str; ROUND] = [
             "back to an earlier state",
             "back to a moment",
@@ -216,7 +219,7 @@ mod tests {
             let seeds = (1..=ROUND as u64 * 30).filter(|seed| row_of(*seed) == row);
             let made = seeds.map(|seed| scenario(seed, &Fault::kinds()).to_string());
             let told = made.filter(|story| sign.split('|').any(|it| story.contains(it))).count();
-            // A machine that is gone for good leaves no room for a restore.
+            // A few scenarios skip their restore because a node was removed permanently.
             assert!(told >= 25, "{sign}: {told} of 30");
         }
     }
@@ -243,7 +246,7 @@ mod tests {
         }
     }
 
-    /// Whether every fault that comes after a while does so before `heal everything` calls it off.
+    /// Whether every delayed fault in the step fires before `heal everything` cancels it.
     fn all_come(step: &Step) -> bool {
         let (mut now, mut due) = (Duration::ZERO, Duration::ZERO);
         step.instructions.iter().all(|instruction| {

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{cause::Cause, found::Found};
 
-/// The failures with one cause.
+/// The failures that share one cause.
 #[derive(Debug, Serialize)]
 pub(crate) struct Group<'a> {
     pub cause: &'a Cause,
-    /// In ascending order.
+    /// The failing seeds, in ascending order.
     pub seeds: Vec<u64>,
-    /// The failure that stands for the group in reports, and the only one that is shrunk.
+    /// The failure that represents the group in reports. Only this one is shrunk.
     pub example: &'a Found,
 }
 
@@ -20,9 +20,9 @@ pub(crate) struct Group<'a> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KnownCause {
     pub cause: Cause,
-    /// The saved scenario.
+    /// The path of the saved scenario file.
     pub file: String,
-    /// The text of its `known to fail` line.
+    /// The text of the scenario's `known to fail` line.
     pub note: String,
     /// The seeds that failed with this cause, in ascending order.
     pub seeds: Vec<u64>,
@@ -34,7 +34,7 @@ impl KnownCause {
     }
 }
 
-/// Groups failures. The result does not depend on the order in which they arrived.
+/// Groups failures by cause. The result does not depend on the order of `failures`.
 pub(crate) fn by_cause(failures: &[Found]) -> Vec<Group<'_>> {
     let mut groups: BTreeMap<&Cause, Group<'_>> = BTreeMap::new();
     for found in failures {
@@ -49,7 +49,7 @@ pub(crate) fn by_cause(failures: &[Found]) -> Vec<Group<'_>> {
     groups.into_values().collect()
 }
 
-/// The best example is one that needs no more shrinking, and then the shortest.
+/// Returns the sort key for choosing a group's example: already shrunk or saved failures first, then the shortest.
 fn rank(found: &Found) -> (bool, usize, u64) {
     (!found.is_saved && found.tried == 0, found.lines, found.attempt.seed)
 }

@@ -1,8 +1,7 @@
-//! Counts how many of a scenario's faults landed, from the events of its run.
+//! Counts how many of a scenario's faults *landed* (were actually injected), based on the events of its run.
 //!
-//! A fault lands when it is injected. A repeating fault, or one with several victims, counts once. A
-//! fault that only extends an identical active fault is not injected, and neither is a kill of the
-//! operator whose call never comes.
+//! A repeating fault, or one with several targets, counts once. A fault does not land if it only extends an identical
+//! active fault, or if it waits for an operator call that is never made.
 
 use std::{collections::BTreeMap, ops::AddAssign, time::Duration};
 
@@ -15,18 +14,18 @@ use crate::{
     scenario::{Action, Instruction, Scenario},
 };
 
-/// The fate of scheduled faults.
+/// The numbers of scheduled faults that were injected (`landed`), missed, or not yet due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Landings {
     pub landed: u64,
-    /// Due and not injected: without a victim, cancelled, or pending when the scenario ended.
+    /// Faults that were due but not injected: they had no target, were cancelled, or were still pending at the end.
     pub missed: u64,
-    /// Not known to be due when a failure ended the run early. These are not misses.
+    /// Faults that were not known to be due when a failure ended the run early. They do not count as missed.
     pub not_due: u64,
 }
 
 impl Landings {
-    /// The share of the due faults that landed, from 0 to 1; `None` if no fault was due.
+    /// Returns the fraction of due faults that were injected, from 0 to 1, or `None` if no fault was due.
     #[must_use]
     pub fn share(&self) -> Option<f64> {
         let due = self.landed + self.missed;
@@ -42,11 +41,11 @@ impl AddAssign for Landings {
     }
 }
 
-/// Follows a run through the lines of its scenario.
+/// Tracks which scenario instructions a run has executed and which faults it has injected.
 pub(super) struct FaultLog<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
-    /// For each line that the run is known to have executed, a time by which it had.
+    /// For each instruction known to have run, an upper bound on the time at which it ran.
     executed_by: Vec<Duration>,
     /// When each step began.
     steps_began: Vec<Duration>,
@@ -92,7 +91,7 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    /// Advances to the user action that has just begun.
+    /// Marks all instructions up to the given user action as executed by time `at`.
     fn reach(&mut self, action: &str, at: Duration) {
         let (done, begun) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < begun);
@@ -104,7 +103,8 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    /// Counts the faults of the finished run. `situations` says at which calls the operator died.
+    /// Counts the injected and missed faults of a finished run. `situations` includes the calls at which the operator
+    /// was killed.
     pub(super) fn count(mut self, situations: &BTreeMap<String, u64>) -> Landings {
         let (mut landings, mut deaths) = (Landings::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
@@ -127,7 +127,7 @@ impl<'a> FaultLog<'a> {
         found.map(|index| self.injected.remove(index)).is_some()
     }
 
-    /// Whether the fault on this line had its chance to land.
+    /// Whether the fault at instruction index `line` should have been injected before the run ended.
     fn was_due(&self, scheduled: &ScheduledFault, line: usize) -> bool {
         let Some(scheduled_by) = self.executed_by.get(line) else { return false };
         let ran_to_its_end = self.executed_by.len() == self.lines.len();
@@ -144,7 +144,8 @@ impl<'a> FaultLog<'a> {
     }
 }
 
-/// A fault that waits for a call has landed only if the operator died at such a call.
+/// For a fault that kills the operator at a call, consumes one matching entry of `deaths` and returns whether there was
+/// one. Returns true for all other faults.
 fn take_death(scheduled: &ScheduledFault, deaths: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let Some(situation) = fault.call().and_then(|(_, call)| (fault.row().meets)(call)) else {
@@ -158,7 +159,7 @@ mod tests {
     use super::*;
     use crate::{fuzz::attempt, scenario::parse};
 
-    /// Landed, missed and not due.
+    /// Runs the scenario lines and returns the fault counts as `[landed, missed, not_due]`.
     fn landings(lines: &str) -> [u64; 3] {
         let text = format!(
             "cluster demo: size 1, version 3.5.21\nstep \"a\"\ncreate the cluster\n{lines}"

@@ -1,17 +1,13 @@
-//! Damage that heals itself.
+//! Detects extra creations and deletions of Kubernetes objects by comparing a run with a fault-free baseline.
 //!
-//! Owns: comparing how often objects came and went with a run in which nothing went wrong.
-//! Always holds: names that are made up anew in each run are held to be the same.
-//! Deliberately does not know: what went wrong, and whether it excuses anything.
-//!
-//! Source: Sieve (OSDI 2022): 17 of its 46 bugs left the right end state, and were seen only by the
-//! number of creations and deletions.
+//! Generated IDs in object names are masked. In Sieve (OSDI 2022), 17 of 46 bugs reached the correct end state and
+//! showed only in these counts.
 
 use std::collections::BTreeMap;
 
 use simulator::kubernetes::api::Lives;
 
-/// What an operator looks after. Endpoints and leases come and go with whoever is there.
+/// The resource kinds that are compared. Endpoints and Leases are excluded, because faults alone change their counts.
 const KINDS: [&str; 6] = [
     "configmaps",
     "persistentvolumeclaims",
@@ -21,9 +17,10 @@ const KINDS: [&str; 6] = [
     "statefulsets.apps",
 ];
 
-/// Each object that was created or deleted more often than in the calm run. Who leads differs from run to run,
-/// and with it whom a fault hits; so one member's objects may stand in for another's: a kind counts as a whole
-/// first.
+/// Describes each object that was created or deleted more often in `now` than in the fault-free run `calm`.
+///
+/// An object is reported only if the total for its kind is also higher, because the leader, and so the target of a
+/// fault, differs between runs.
 #[must_use]
 pub fn more_than_in_calm(
     calm: &BTreeMap<String, Lives>,
@@ -68,7 +65,7 @@ fn kind_of(object: &str) -> &str {
     object.split(' ').next().unwrap_or_default()
 }
 
-/// The lives of all objects that are given the same name; those that are given none do not count.
+/// Sums the counts of objects that `name` maps to the same key. Objects that it maps to `None` are dropped.
 fn summed(
     lives: &BTreeMap<String, Lives>,
     name: impl Fn(&str) -> Option<String>,
@@ -84,7 +81,7 @@ fn summed(
     sums
 }
 
-/// `data-25d1ea5d-demo-3` is called `data-#-demo-3`: the number is that of the cluster.
+/// Masks the cluster ID in an object name: `data-25d1ea5d-demo-3` becomes `data-#-demo-3`.
 fn without_ids(name: &str) -> String {
     let is_id = |word: &str| word.len() == 8 && word.chars().all(|c| c.is_ascii_hexdigit());
     let words = name.split('-').map(|word| if is_id(word) { "#" } else { word });

@@ -18,7 +18,7 @@ use crate::{
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ShardResult {
-    /// See [`build_id`].
+    /// Identifies the build that produced this result; see [`build_id`].
     pub build: String,
     /// The options of `scenarios fuzz` that all shards of one campaign share.
     pub options: Vec<String>,
@@ -29,30 +29,30 @@ pub(crate) struct ShardResult {
     pub wall_ms: u64,
     pub tally: Tally,
     pub found: Vec<Found>,
-    /// The scenario text of each group's example, by seed.
+    /// The text of the example scenario for each failure group, by seed.
     pub examples: BTreeMap<u64, String>,
     pub known: Vec<KnownCause>,
-    /// The scenario files that `ci` ran before the campaign; `None` for `fuzz`.
+    /// The results of the scenario files that `scenarios ci` ran before fuzzing; `None` for `scenarios fuzz`.
     pub suite: Option<Suite>,
 }
 
-/// How far a shard got.
+/// Whether a shard is still running, or why it stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ShardState {
     Running,
     StoppedBySignal,
     StoppedAtFirstFailure,
-    /// Its time was up before the first run ended.
+    /// The time limit expired before the first run finished.
     NothingTested,
     Finished,
 }
 
-/// The results of the scenario files that `ci` runs.
+/// The results of the scenario files that `scenarios ci` runs before fuzzing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Suite {
     pub runs: usize,
-    /// Runs that failed and are marked `known to fail`.
+    /// The number of failed runs whose scenario is marked `known to fail`.
     pub known: usize,
     pub failed: Vec<FailedScenario>,
 }
@@ -89,14 +89,14 @@ impl Suite {
     }
 }
 
-/// The parts of a merged report that the report of a single campaign lacks.
+/// The extra information in a report that was merged from several shards.
 #[derive(Debug, Default)]
 pub struct Merged {
-    /// The number of shards whose results were joined.
+    /// The number of shards whose results were merged.
     pub joined: usize,
-    /// The number of shards that the campaign has.
+    /// The total number of shards in the campaign.
     pub shards: u64,
-    /// Why the report is incomplete. A report with a problem never passes.
+    /// Reasons why the report is incomplete. A report with any such reason never passes.
     pub problems: Vec<String>,
     pub suite: Suite,
 }

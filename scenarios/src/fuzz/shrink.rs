@@ -1,8 +1,7 @@
-//! Making a failing scenario small.
+//! Shrinks a failing scenario by removing and simplifying its steps and instructions.
 //!
-//! Owns: what can be left out or made simpler, and in which order it is tried.
-//! Always holds: what comes out fails like what went in, reads back, and is still fair; it is not
-//! larger than what went in.
+//! Invariants: the result fails in the same way as the input, is no larger, survives printing and parsing, and can be
+//! passed by a correct operator.
 
 use std::ops::Range;
 
@@ -17,16 +16,15 @@ use crate::scenario::{
     story::Story,
 };
 
-/// A scenario that was made smaller.
+/// The result of [`shrink`]: the smallest failing scenario that was found.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
     pub scenario: Scenario,
-    /// How many smaller ones were tried.
+    /// The number of candidate scenarios that were run.
     pub tried: u32,
 }
 
-/// Makes the scenario smaller for as long as `fails` says that it fails in the same way, at most
-/// `budget` times.
+/// Shrinks `scenario` while `fails` confirms that a candidate fails in the same way. Runs at most `budget` candidates.
 pub fn shrink(
     scenario: &Scenario,
     budget: u32,
@@ -54,7 +52,8 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// Takes the candidate if it makes sense, is fair, and fails.
+    /// Makes `candidate` the best scenario if it is valid, passable by a correct operator, and still fails. Returns
+    /// whether it did.
     fn take(&mut self, candidate: Scenario) -> bool {
         if candidate == self.best || self.tried >= self.budget {
             return false;
@@ -79,7 +78,8 @@ impl Shrinker<'_> {
         self.take(candidate)
     }
 
-    /// What saves most where it works, and makes every later try quicker.
+    /// Tries the largest reductions first, since they speed up later runs: dropping leading steps, all faults, and
+    /// client traffic.
     fn boldly(&mut self) {
         for step in (1..self.best.steps.len()).rev() {
             if self.changed(|scenario| begin_at(scenario, step)) {
@@ -96,15 +96,15 @@ impl Shrinker<'_> {
         });
     }
 
-    /// Whole steps, from the end: what comes after the failure goes first.
+    /// Tries to remove whole steps, last first, so that the steps after the failure are removed early.
     fn steps(&mut self) {
         for index in (0..self.best.steps.len()).rev() {
             self.changed(|scenario| drop(scenario.steps.remove(index)));
         }
     }
 
-    /// Instructions, from the end: half of them at once, then a quarter, down to single ones. Most of
-    /// a made-up story has nothing to do with its failure, and each try may take long.
+    /// Tries to remove instructions from the end, in chunks of a half, a quarter, and so on down to one. Most
+    /// instructions are unrelated to the failure, and each run can be slow.
     fn instructions(&mut self) {
         let count = |scenario: &Scenario| {
             let steps = scenario.steps.iter();
@@ -122,7 +122,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Each instruction, for as long as something simpler does as well.
+    /// Simplifies each instruction repeatedly while the scenario still fails.
     fn simplify(&mut self) {
         for step in 0..self.best.steps.len() {
             for index in 0..self.best.steps.get(step).map_or(0, |it| it.instructions.len()) {
@@ -152,8 +152,8 @@ impl Shrinker<'_> {
     }
 }
 
-/// In the place of all steps before this one, the cluster is created as they leave it. Lines that make no sense without
-/// those steps go with them.
+/// Replaces all steps before `step` with one that creates the cluster at the size and version they would leave. Removes
+/// instructions that become invalid.
 fn begin_at(scenario: &mut Scenario, step: usize) {
     let anew = |it: &Scenario| Story::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
     let mut story = anew(scenario);
@@ -176,7 +176,7 @@ fn without(scenario: &mut Scenario, mut goes: impl FnMut(&Instruction) -> bool) 
     }
 }
 
-/// Leaves out these instructions, counted over all steps.
+/// Removes the instructions in `range`, where indices run across all steps.
 fn leave_out(scenario: &mut Scenario, range: Range<usize>) {
     let mut number = 0;
     for step in &mut scenario.steps {
@@ -187,7 +187,8 @@ fn leave_out(scenario: &mut Scenario, range: Range<usize>) {
     }
 }
 
-/// Another size at creation, and in what is expected before the first change of it.
+/// Sets the initial cluster size, and updates the expected member counts up to the first action that resizes or deletes
+/// the cluster.
 fn resize(scenario: &mut Scenario, size: u32) {
     scenario.cluster.size = size;
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {
@@ -205,7 +206,7 @@ fn resize(scenario: &mut Scenario, size: u32) {
     }
 }
 
-/// What is simpler than the instruction, the simplest first.
+/// Returns simpler variants of a wait or fault instruction, the simplest first.
 fn simpler(instruction: &Instruction) -> Vec<Instruction> {
     match instruction {
         Instruction::Do(Action::Wait(span)) => {
@@ -247,7 +248,7 @@ fn simpler_strikes(strike: ScheduledFault) -> Vec<ScheduledFault> {
     simpler
 }
 
-/// A tenth, a half; down to half a second.
+/// Returns a tenth and a half of `span`, omitting values below 500 ms.
 fn shorter(span: Span) -> Vec<Span> {
     let millis = u64::try_from(span.duration().as_millis()).unwrap_or(u64::MAX);
     let parts = [millis / 10, millis / 2].into_iter().filter(|part| *part >= 500);
@@ -270,7 +271,7 @@ mod tests {
         strikes.collect()
     }
 
-    /// Pretends that one kind of fault on the leader is all it takes.
+    /// A fake failure predicate: the scenario fails if it partitions the leader.
     fn fails(scenario: &Scenario) -> bool {
         let hit = |it: &ScheduledFault| {
             it.fault.kind() == "cut off" && it.fault.target() == Some(Target::Leader)

@@ -1,7 +1,6 @@
-//! The situations that a campaign has to reach: what was never met has not been tested.
+//! The coverage targets of a campaign. A *situation* is a fault kind combined with a cluster state or an operator call.
 //!
-//! Owns: the list, by the kinds of faults that a campaign has.
-//! Always holds: every situation on it has the words under which runs count it.
+//! Invariant: the names match the keys under which runs count situations.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +8,8 @@ use chaos::fault::{Call, Circumstance};
 
 use crate::faults::Fault;
 
-/// Every situation that faults of these kinds are to meet.
+/// Returns the names of all combinations of fault kind and cluster state (or operator call) that a campaign with these
+/// `kinds` should cover.
 #[must_use]
 pub fn to_reach(kinds: &[Fault]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
@@ -21,8 +21,8 @@ pub fn to_reach(kinds: &[Fault]) -> BTreeSet<String> {
     all
 }
 
-/// Members are hit only where there are some; a death at a call is counted by the call, and says more than the moment
-/// it was announced.
+/// Whether the fault is counted in this cluster state. Member faults need an existing cluster, and faults that wait for
+/// an operator call are counted by that call instead.
 fn can_meet(fault: &Fault, circumstance: Circumstance) -> bool {
     let is_hit = fault.target().is_none() || circumstance != Circumstance::NoCluster;
     is_hit && fault.call().is_none()

@@ -1,9 +1,6 @@
-//! Making a failure small while there is time.
+//! Runs [`super::shrink`] under a time limit, executing each candidate in a worker process.
 //!
-//! Owns: what a search for something smaller may take, and the process that it runs in.
-//! Always holds: it ends when its time is up or somebody wants this program to end, with the
-//! smallest that it has found by then.
-//! Deliberately does not know: what can be left out of a scenario (see [`super::shrink`]).
+//! On a timeout or a stop signal, it returns the smallest failing scenario found so far.
 
 use std::{io, time::Duration};
 
@@ -17,32 +14,33 @@ use super::{
 };
 use crate::{scenario::Scenario, stop_signal};
 
-/// What a search may take.
+/// Limits on shrinking one failure.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Smaller scenarios to try.
+    /// The maximum number of candidate scenarios to run.
     pub tries: u32,
-    /// Time on the wall for all of them.
+    /// The wall-clock time limit for all candidates together.
     pub time: Duration,
-    /// Time on the wall after which a run is held to hang.
+    /// The wall-clock timeout after which a single run counts as hung.
     pub run: Duration,
 }
 
-/// The smallest scenario that was found.
+/// The smallest failing scenario found within the limits.
 #[derive(Clone, Debug)]
 pub struct Smallest {
     pub scenario: Scenario,
-    /// What came of it; none where nothing smaller fails.
+    /// The result of running `scenario`; `None` if no smaller scenario failed.
     pub answer: Option<Answer>,
-    /// How many were tried.
+    /// The number of candidate scenarios that were run.
     pub tried: u32,
 }
 
-/// Makes a scenario smaller that fails like this; `tell` hears how many were tried, and which is the
-/// smallest by then.
+/// Shrinks `scenario` while it fails with the symptom and cause of `failed`. Before each run, calls `tell` with the
+/// number of runs and the smallest scenario so far.
 ///
 /// # Errors
-/// When no process can be started.
+///
+/// Fails if a worker process cannot be spawned.
 pub fn make_smaller(
     scenario: &Scenario,
     failed: &Attempt,
@@ -70,7 +68,7 @@ pub fn make_smaller(
         tell(tried, &smallest);
         let scenario = Some(candidate.to_string());
         let task = Task { scenario, ..Task::made_up(failed.seed) };
-        // One that hangs or takes its process with it fails in another way.
+        // A candidate that hangs or crashes its worker is a different failure.
         let Ok(now) = hired.ask(&task, limits.run, is_over) else { return false };
         worker = Some(hired);
         let fails = now.attempt.symptom == failed.symptom && now.attempt.cause == failed.cause;

@@ -1,9 +1,7 @@
-//! The episodes of a long life.
+//! Generates the episodes of a soak run. Each episode changes the cluster under faults, heals them, and checks that all
+//! writes are readable.
 //!
-//! Owns: what happens in each: something changes while things go wrong, all is well again, and everything
-//! that was written is there.
-//! Always holds: a seed gives the same episodes; no two in a row draw from the same half of the faults.
-//! Deliberately does not know: how many episodes there will be.
+//! Invariant: a seed always gives the same episodes. The subset of fault kinds is redrawn after each episode.
 
 use rand::Rng;
 use simulator::determinism::Seed;
@@ -15,24 +13,23 @@ use crate::{
     scenario::{Cluster, EtcdVersion, Expectation, Instruction, Step, actions::data::EMPTY},
 };
 
-/// Episodes that are made up out of a seed.
+/// An endless sequence of soak episodes generated from a seed.
 #[derive(Clone, Debug)]
 pub struct MadeUpEpisodes {
-    /// What makes them up.
     pub seed: u64,
-    /// What may go wrong.
+    /// The fault kinds that episodes may inject.
     pub kinds: Vec<Fault>,
-    /// Whether the world's class of storage lets volumes grow.
+    /// Whether the StorageClass allows volume expansion.
     pub volumes_grow: bool,
-    /// What the cluster may be upgraded to, the oldest first.
+    /// The etcd versions that the cluster may be upgraded to, the oldest first.
     pub upgrades: Vec<EtcdVersion>,
-    /// Whether the database reaches its quota now and then.
+    /// Whether some episodes fill the database up to its quota.
     pub fills_up: bool,
-    /// Whether every write is stored, and the cluster goes back to a moment now and then.
+    /// Whether some episodes enable continuous backup and perform a point-in-time recovery.
     pub goes_back: bool,
 }
 
-/// How often an episode is about that.
+/// The probabilities that an episode fills the database, or performs a point-in-time recovery.
 const FULL: f64 = 0.1;
 const BACK: f64 = 0.2;
 

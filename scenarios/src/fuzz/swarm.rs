@@ -1,10 +1,9 @@
-//! Faults drawn from a seed.
+//! Draws random faults from a seed, using swarm testing.
 //!
-//! Owns: which kinds of faults a seed has at all, and drawing one after the other.
-//! Always holds: the same seed draws the same faults. Each seed switches about half of the kinds
-//! off: rare combinations come up only where others do not drown them (Groce et al., "Swarm
-//! testing", ISSTA 2012).
-//! Deliberately does not know: what the cluster does meanwhile, and what a fair schedule is.
+//! Each seed disables about half of the fault kinds, because rare combinations appear only when other faults do not
+//! crowd them out (Groce et al., "Swarm testing", ISSTA 2012).
+//!
+//! Invariant: the same seed draws the same faults.
 
 pub(crate) mod environment;
 mod unscripted;
@@ -21,21 +20,21 @@ use simulator::determinism::Seed;
 use self::unscripted::UnscriptedFaults;
 use crate::faults::{Fault, ScheduledFault};
 
-/// The longest that a drawn fault lasts.
+/// The maximum duration of a fault in a scripted scenario.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// Draws faults.
+/// Draws random faults from a seed-specific subset of the fault kinds (swarm testing).
 pub struct Swarm {
     random: SmallRng,
-    /// All that may go wrong.
+    /// All fault kinds that the campaign allows.
     allowed: Vec<Fault>,
-    /// Those of them that this seed draws from.
+    /// The subset of `allowed` that this seed draws from.
     kinds: Vec<Fault>,
     unscripted: UnscriptedFaults,
 }
 
 impl Swarm {
-    /// The swarm of a seed, out of these kinds.
+    /// Creates a generator that draws from a random subset of the fault kinds in `of`.
     #[must_use]
     pub fn new(seed: Seed, of: &[Fault]) -> Self {
         let mut random = seed.stream("swarm");
@@ -59,18 +58,20 @@ impl Swarm {
         self.unscripted.draw()
     }
 
-    /// The kind with this name, unless the user has left it out.
+    /// Returns the fault kind with this name, or `None` if the campaign excludes it.
     #[must_use]
     pub fn allowed(&self, name: &str) -> Option<Fault> {
         self.allowed.iter().copied().find(|it| it.kind() == name)
     }
 
-    /// Decides whether a fault is kept. This uses the faults' random stream, so it does not change the script.
+    /// Returns true with the given probability. Uses the faults' random stream, so it does not affect the generated
+    /// user actions.
     pub(crate) fn keeps(&mut self, probability: f64) -> bool {
         self.random.random_bool(probability)
     }
 
-    /// The next fault, somewhere in the time to come; `None` when there are no kinds to draw from.
+    /// Draws a fault that fires after a delay of up to `within`, or in a specific cluster state. Returns `None` if
+    /// there are no kinds to draw from.
     pub fn strike(&mut self, within: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
         let target = self.target();
@@ -99,20 +100,20 @@ impl Swarm {
             0 | 1 => Target::Leader,
             2 => Target::OrAny(Role::Follower),
             3 => Target::OrAny(Role::Learner),
-            // Every cluster has a member 0, and it is special to the operator.
+            // Every cluster has a member 0, and the operator treats it specially.
             _ if self.random.random_range(0..5_u32) == 0 => Target::Ordinal(0),
             _ => Target::Any,
         }
     }
 }
 
-/// Evenly spread over the orders of magnitude: short ones matter as much as long ones.
+/// Draws a duration from a log-uniform distribution, so that every order of magnitude is equally likely.
 fn log_uniform(random: &mut SmallRng, shortest: Duration, longest: Duration) -> Option<Span> {
     let ratio = longest.as_secs_f64().max(0.002) / shortest.as_secs_f64();
     let power: f64 = random.random_range(0.0..1.0);
     let millis = shortest.as_millis() as f64 * ratio.max(1.0).powf(power);
     let millis = millis as u64;
-    // Two digits are as good as five, and are easier to read.
+    // Round for readability; more precision finds no more bugs.
     let coarse = match millis {
         0..=99 => millis.max(1),
         100..=999 => millis / 10 * 10,

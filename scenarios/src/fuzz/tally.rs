@@ -1,8 +1,4 @@
-//! What came of a campaign so far.
-//!
-//! Owns: the counts, what is still to be reached, and how fast it goes.
-//! Always holds: a situation that has to be reached and was not is named.
-//! Deliberately does not know: which process ran what, and how a tally is shown.
+//! Running statistics of a fuzzing campaign: run counts, coverage and throughput.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,29 +13,29 @@ use super::{
     landing::Landings,
 };
 
-/// The counts of a campaign.
+/// The accumulated run counts and coverage of a fuzzing campaign.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Tally {
-    /// Runs that ended, in whatever way.
+    /// The number of finished runs, whatever their verdict.
     pub runs: u64,
-    /// Runs that did not pass.
+    /// The number of runs that did not pass.
     pub failed: u64,
-    /// The failed runs whose cause is known.
+    /// The number of failed runs with the same cause as a scenario marked `known to fail`.
     pub known: u64,
     /// The CPU time of the workers for all runs.
     pub cpu_ms: u64,
     pub coverage: Coverage,
     pub landings: Landings,
-    /// Time in the worlds of all runs together.
+    /// The total simulated time of all runs, in milliseconds.
     pub world_ms: u64,
-    /// How often which situation was met.
+    /// How often each combination of fault kind and cluster state occurred.
     pub situations: BTreeMap<String, u64>,
     #[serde(skip)]
     wanted: BTreeSet<String>,
 }
 
 impl Tally {
-    /// Nothing yet, with situations that are to be reached.
+    /// Creates empty statistics with `wanted` as the coverage targets.
     #[must_use]
     pub fn of(wanted: BTreeSet<String>) -> Self {
         Self { wanted, ..Self::default() }
@@ -66,12 +62,12 @@ impl Tally {
         self.landings += shard.landings;
     }
 
-    /// The failed runs whose cause is not known.
+    /// Returns the number of failed runs that match no known failure.
     pub(crate) fn new_failures(&self) -> u64 {
         self.failed.saturating_sub(self.known)
     }
 
-    /// Situations that were met less than so many times.
+    /// Returns the coverage targets that were reached fewer than `times` times.
     #[must_use]
     pub fn missing(&self, times: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
@@ -79,7 +75,7 @@ impl Tally {
         missing.map(String::as_str).collect()
     }
 
-    /// How many situations there are to reach.
+    /// Returns the number of coverage targets.
     #[must_use]
     pub fn to_reach(&self) -> usize {
         self.wanted.len()
@@ -99,8 +95,8 @@ impl Tally {
         self.runs as f64 / minutes.max(f64::EPSILON)
     }
 
-    /// One line: how far it is out of `total` runs or until `time` is up, how fast, and how long it
-    /// will take.
+    /// Formats a progress line with the run count, throughput and estimated remaining time. The campaign ends after
+    /// `total` runs or after `time`.
     #[must_use]
     pub fn progress(
         &self,
@@ -116,7 +112,8 @@ impl Tally {
         let left = for_all.into_iter().chain(time.map(|time| time.saturating_sub(wall))).min();
         let reached = self.to_reach() - self.missing(1).len();
         format!(
-            "{}{} runs, {} failed, {reached} of {} situations, {:.0} runs per core and minute, {} to go",
+            "{}{} runs, {} failed, {reached} of {} situations, {:.0} runs per core and minute, \
+             {} to go",
             self.runs,
             total.map_or(String::new(), |total| format!(" of {total}")),
             self.new_failures(),

@@ -1,9 +1,7 @@
-//! What a made-up story is about, beside its changes and faults.
+//! Scenario themes: the operator feature that each generated scenario exercises besides its random changes and faults.
 //!
-//! Owns: the themes, each in one row: what it needs of its cluster, and its steps. And dealing them out to seeds.
-//! Always holds: themes are dealt like cards, not thrown like dice: the first round of seeds has each of them once, and so has
-//! the next, in another order. By odds alone the rarest would stay away for a hundred stories now and then.
-//! Deliberately does not know: what happens in a step; that is the story's.
+//! Invariant: each round of [`THEME_COUNT`] consecutive seeds uses every theme once, in shuffled order. Independent
+//! draws would sometimes skip a theme for a hundred scenarios.
 
 use rand::seq::SliceRandom;
 use simulator::determinism::Seed;
@@ -11,37 +9,38 @@ use simulator::determinism::Seed;
 use super::{aside::Aside, story::Story};
 use crate::scenario::{Step, Volumes};
 
-/// What a story is about.
+/// The feature that a generated scenario focuses on: its extra steps and its requirements on the cluster.
 pub(super) struct Theme {
-    /// The steps before the changes.
+    /// Generates the steps that precede the random changes.
     pub begin: fn(&mut Story) -> Vec<Step>,
-    /// The step after them, unless they have left nothing to tell.
+    /// Generates the step that follows the random changes, or `None` if the cluster's state rules it out.
     pub middle: fn(&mut Story) -> Option<Step>,
-    /// The last steps, which come after a way back that chance may bring.
+    /// Generates the final steps, which follow the optional in-place restore.
     pub end: fn(&mut Story) -> Vec<Step>,
-    /// What goes on during a change, where the theme has no step of its own.
+    /// The activity that runs during a random change, for themes that have no step of their own.
     pub aside: Option<Aside>,
-    /// The fewest members with which there is something to tell.
+    /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
-    /// The size that the cluster begins with. Here and below, None leaves it to chance.
+    /// The initial cluster size; `None` picks it at random.
     pub size: Option<u32>,
-    /// Whether it begins with TLS.
+    /// Whether the cluster starts with client TLS; `None` decides at random.
     pub tls: Option<bool>,
-    /// Whether its quota follows its volumes.
+    /// Whether the etcd backend quota is derived from the volume size; `None` decides at random.
     pub quota_follows: Option<bool>,
     pub volumes: Volumes,
-    /// It begins with a release whose members the operator defragments.
+    /// Whether the cluster must start with an etcd release that the operator defragments.
     pub is_recent: bool,
     pub may_upgrade: bool,
-    /// Clients may come to connect in another way.
+    /// Whether the scenario may change the client TLS mode.
     pub may_switch_tls: bool,
-    /// Its database may be large from the beginning.
+    /// Whether the database may be pre-filled with a large amount of data.
     pub may_be_filled: bool,
-    /// A backup is restored, from a volume that every node reaches.
+    /// Whether the scenario restores a backup, which needs volumes that every node can mount.
     pub restores: bool,
-    /// What only lost members had acknowledged is gone, and no client could tell which it was: so there are none.
+    /// Whether a majority loses its data. Such scenarios have no client traffic, because acknowledged writes may be
+    /// lost.
     pub loses_quorum: bool,
-    /// Minutes pass in which nothing happens but what clients do.
+    /// Whether the scenario waits for minutes, which makes heavy client traffic expensive.
     pub waits_long: bool,
 }
 
@@ -68,26 +67,26 @@ const RESTORES: Theme = Theme { restores: true, may_be_filled: false, ..USUAL };
 const WITH_TLS: Theme = Theme { tls: Some(true), may_switch_tls: false, ..USUAL };
 const WITHOUT_TLS: Theme = Theme { tls: Some(false), may_switch_tls: false, ..USUAL };
 
-/// How many there are: so many seeds are a round.
+/// The number of themes, which is also the number of seeds in which each theme appears once.
 pub(super) const ROUND: usize = 16;
 
 static THEMES: [Theme; ROUND] = [
-    // The cluster goes back to its backup in place.
+    // In-place restore from a backup.
     Theme { middle: |story| story.may_restore().then(|| story.go_back()), ..RESTORES },
-    // It goes back to a moment between two backups.
+    // Point-in-time recovery to a target between two backups.
     Theme {
         middle: |story| story.may_restore().then(|| story.go_back_to_a_moment()),
         waits_long: true,
         ..RESTORES
     },
-    // It goes back to a revision that it has had twice, before and after a recovery.
+    // Restore to a revision that occurred twice, before and after a quorum recovery.
     Theme {
         end: Story::go_back_after_a_recovery,
         fewest_members: 3,
         loses_quorum: true,
         ..RESTORES
     },
-    // It is backed up, deleted, and begins again with its backup, in the version that it was created with.
+    // Back up, delete, and recreate from the backup, with the original etcd version.
     Theme {
         end: |story| {
             let lost = story.may_restore().then(|| story.lose_everything());
@@ -97,9 +96,9 @@ static THEMES: [Theme; ROUND] = [
         may_upgrade: false,
         ..RESTORES
     },
-    // It is deleted and made again, beside the volumes that it had.
+    // Delete and recreate while the old PVCs are retained.
     Theme { end: |story| vec![story.come_again()], volumes: Volumes::Kept, ..WITHOUT_TLS },
-    // Its database reaches the quota.
+    // The database reaches its quota.
     Theme {
         begin: |story| {
             story.fills_up = true;
@@ -111,13 +110,13 @@ static THEMES: [Theme; ROUND] = [
         may_be_filled: false,
         ..USUAL
     },
-    // An edit waits for the disruption budget. Three members have a node each.
+    // An edit waits for the PodDisruptionBudget. With three members, each has its own node.
     Theme {
         begin: |story| [story.create()].into_iter().chain(story.spend_the_budget()).collect(),
         size: Some(3),
         ..USUAL
     },
-    // It joins one that runs.
+    // Join an external etcd cluster.
     Theme {
         begin: |story| vec![story.join()],
         fewest_members: 0,
@@ -125,42 +124,43 @@ static THEMES: [Theme; ROUND] = [
         may_be_filled: false,
         ..WITHOUT_TLS
     },
-    // It is left to its user, whose members run the version that it was created with, and taken back.
+    // Migrate to external members, which run the original etcd version, and back.
     Theme {
         middle: |story| Some(story.move_out()),
         may_upgrade: false,
         may_be_filled: false,
         ..WITHOUT_TLS
     },
-    // Clients are to connect in another way.
+    // Change the client TLS mode.
     Theme { aside: Some(Aside::SwitchOfTls), fewest_members: 0, ..USUAL },
-    // It gets another certificate authority.
+    // Rotate the CA.
     Theme {
         end: |story| vec![story.change_authority(), story.end()],
         fewest_members: 3,
         waits_long: true,
         ..WITH_TLS
     },
-    // An application gets a certificate of its own.
+    // An EtcdUser gives an application its own client certificate.
     Theme { aside: Some(Aside::Tenant), quota_follows: Some(false), ..WITH_TLS },
-    // Backups and drills are scheduled, and clients come by a label of their own.
+    // Scheduled backups and restore drills, with a user's Service that selects pods by a custom label.
     Theme { aside: Some(Aside::Drills), waits_long: true, ..USUAL },
-    // It is paused for longer than what was begun may take.
+    // Pause the cluster for longer than in-flight work may take.
     Theme { middle: |story| Some(story.stay_paused()), fewest_members: 0, ..USUAL },
-    // Restarts wait for the user's approval for as long.
+    // Hold restarts for approval for longer than in-flight work may take.
     Theme { middle: |story| Some(story.await_approval()), ..USUAL },
     // The user deletes all PVCs while their pods run.
     Theme { middle: |story| Some(story.err(true)), ..USUAL },
 ];
 
 impl Theme {
-    /// That of a seed.
+    /// Returns the theme assigned to `seed`.
     pub(super) fn of(seed: u64) -> &'static Self {
         &THEMES[row_of(seed)]
     }
 }
 
-/// Each round is shuffled anew, or a shard would get the same few in all of them.
+/// Returns the index into `THEMES` for `seed`. Each round is reshuffled, or a shard would always get the same few
+/// themes.
 pub(super) fn row_of(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);

@@ -1,9 +1,7 @@
-//! A process that runs scenarios for another one.
+//! A child process that runs scenarios. Tasks and results are exchanged as JSON lines on its stdin and stdout.
 //!
-//! Owns: what is asked of it and what it answers, each a line of JSON, and its life.
-//! Always holds: whoever asks gets an outcome or is told why there is none; the process does not
-//! outlive this.
-//! Deliberately does not know: what a run does.
+//! Invariants: the caller gets either a result or the reason why there is none. Dropping a [`Worker`] kills its
+//! process.
 
 use std::{
     io::{self, BufRead, BufReader, Write},
@@ -19,34 +17,34 @@ use simulator::determinism::wall_time;
 
 use super::Attempt;
 
-/// One run.
+/// A request for a worker process to run one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Task {
     pub seed: u64,
-    /// The text of the scenario; without one it is made up from the seed.
+    /// The scenario text; if `None`, the worker generates the scenario from the seed.
     pub scenario: Option<String>,
-    /// Whether an earlier campaign has found it.
+    /// Whether the scenario is a failure saved by an earlier campaign.
     pub is_remembered: bool,
-    /// Comes back in the answer, to tell apart tasks with the same seed.
+    /// Echoed in the result, to distinguish tasks with the same seed.
     #[serde(default)]
     pub tag: usize,
 }
 
 impl Task {
-    /// The scenario that the seed makes up.
+    /// Creates a task that runs the scenario generated from `seed`.
     #[must_use]
     pub fn made_up(seed: u64) -> Self {
         Self { seed, scenario: None, is_remembered: false, tag: 0 }
     }
 }
 
-/// What came of it.
+/// A worker's result for one [`Task`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Answer {
     pub attempt: Attempt,
-    /// The page with its picture, where it failed and pages are wanted.
+    /// The HTML report with the run's timeline, if the run failed and reports are enabled.
     pub page: Option<String>,
-    /// As it was in the task.
+    /// Copied from [`Task::is_remembered`].
     pub is_remembered: bool,
     /// The tag of the task.
     pub tag: usize,
@@ -54,18 +52,18 @@ pub struct Answer {
     pub cpu_ms: u64,
 }
 
-/// Why a run has no outcome of its own.
+/// The reason why a worker returned no result for a task.
 #[derive(Debug, thiserror::Error)]
 pub enum NoAnswer {
-    #[error("the run did not end within {0} s on the wall")]
+    #[error("the run did not end within {0} s of wall-clock time")]
     Late(u64),
-    #[error("the process that ran it died")]
+    #[error("the worker process died during the run")]
     Dead,
-    #[error("nobody wants to know any more")]
+    #[error("the run was cancelled")]
     Unwanted,
 }
 
-/// How often a process that is waited for is thought about again.
+/// How often a wait for a worker checks for cancellation and timeout.
 pub(super) const GLANCE: Duration = Duration::from_millis(200);
 
 pub struct Worker {
@@ -75,16 +73,17 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts this program anew, with arguments that make it read tasks.
+    /// Spawns the current executable with `arguments`, which must make it read tasks from stdin.
     ///
     /// # Errors
-    /// When the system starts none.
+    ///
+    /// Fails if the process cannot be spawned.
     pub fn hire(arguments: &[String]) -> io::Result<Self> {
         let mut child = Command::new(std::env::current_exe()?)
             .args(arguments)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Ctrl-C in a terminal reaches a whole group, and a run that it ends looks like a crash.
+            // Ctrl-C signals the whole process group, and a run that it killed would look like a crash.
             .process_group(0)
             .spawn()?;
         let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
@@ -99,10 +98,11 @@ impl Worker {
         Ok(Self { child, tasks, lines })
     }
 
-    /// Has it run something, for at most so long, and for as long as somebody wants to know.
+    /// Sends `task` to the worker and waits for its result, until `limit` passes or `is_unwanted` returns true.
     ///
     /// # Errors
-    /// When no outcome came; the process is of no use then.
+    ///
+    /// Fails on timeout, cancellation or the death of the worker. The worker cannot be reused afterwards.
     pub fn ask(
         &mut self,
         task: &Task,
@@ -128,7 +128,7 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

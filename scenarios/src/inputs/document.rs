@@ -2,12 +2,12 @@
 
 use serde_json::{Map, Value};
 
-/// The value at a path such as `backup.store.s3`.
+/// Returns the value at a dotted path such as `backup.store.s3`, or `None` if it is missing or null.
 pub(crate) fn get<'a>(document: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('.').try_fold(document, |value, key| value.get(key)).filter(|it| !it.is_null())
 }
 
-/// Sets the value at a path, and creates the objects above it.
+/// Sets the value at a dotted path, creating parent objects as needed.
 pub(crate) fn set(document: &mut Value, path: &str, value: Value) {
     let place = path.split('.').fold(document, |parent, key| {
         if !parent.is_object() {
@@ -18,7 +18,7 @@ pub(crate) fn set(document: &mut Value, path: &str, value: Value) {
     *place = value;
 }
 
-/// Removes the value at a path, and every object above it that this leaves empty.
+/// Removes the value at a dotted path, and any parent objects that become empty.
 pub(crate) fn remove(document: &mut Value, path: &str) {
     let Some(object) = document.as_object_mut() else { return };
     match path.split_once('.') {
@@ -33,7 +33,7 @@ pub(crate) fn remove(document: &mut Value, path: &str) {
     }
 }
 
-/// The path of the first value in a document that is not an object.
+/// Returns the dotted path of the first leaf value in a document.
 pub(crate) fn first_path(document: &Value) -> String {
     let first = |value| Value::as_object(value)?.iter().next();
     let keys = std::iter::successors(first(document), |(_, value)| first(value));
@@ -45,7 +45,7 @@ pub(crate) fn is_within(path: &str, ancestor: &str) -> bool {
     path.strip_prefix(ancestor).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// The merge patch that turns `before` into `after`.
+/// Returns the JSON merge patch that turns `before` into `after`.
 pub(crate) fn diff(before: &Value, after: &Value) -> Value {
     let (Value::Object(before), Value::Object(after)) = (before, after) else {
         return after.clone();

@@ -7,10 +7,10 @@ const OPEN: &str = "${";
 /// The placeholder for the name of the newest backup.
 pub(crate) const BACKUP: &str = "${backup}";
 
-/// Stands in for a value that does not exist, so that the operator gets a request that it has to reject.
+/// The text substituted for a value that does not exist, so that the operator receives a request that it must reject.
 const MISSING: &str = "none";
 
-/// The values of all placeholders at one moment.
+/// The current values of all placeholders.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Values {
     /// `${clusterID}`: `status.clusterID`.
@@ -23,7 +23,8 @@ pub(crate) struct Values {
     pub(crate) snapshot: Option<String>,
     /// `${revision}`, `${revision+N}`, `${revision-N}`: the highest etcd revision when members last answered.
     pub(crate) revision: i64,
-    /// `${time}`, `${time+30s}`, `${time-1h}`. `${unique}` is the same in milliseconds, for object names.
+    /// `${time}`, `${time+30s}`, `${time-1h}`: the current time. `${unique}` is the same time in milliseconds, for
+    /// object names.
     pub(crate) time: Timestamp,
 }
 
@@ -35,7 +36,7 @@ pub(crate) struct Values {
 pub(crate) struct UnknownPlaceholder(String);
 
 impl Values {
-    /// `text` with every placeholder replaced.
+    /// Returns `text` with every placeholder replaced by its value.
     pub(crate) fn expand(&self, text: &str) -> Result<String, UnknownPlaceholder> {
         let mut parts = text.split(OPEN);
         let mut expanded = parts.next().unwrap_or_default().to_owned();
@@ -75,7 +76,7 @@ pub(crate) fn check(text: &str) -> Result<(), UnknownPlaceholder> {
     Values::default().expand(text).map(drop)
 }
 
-/// Whether expanding `template` could have given `text`.
+/// Whether `text` could be an expansion of `template`. Only the part before the first placeholder is compared.
 pub(crate) fn could_give(template: &str, text: &str) -> bool {
     template.split_once(OPEN).map_or(template == text, |(literal, _)| text.starts_with(literal))
 }

@@ -1,4 +1,4 @@
-//! The rows of `table.yaml`.
+//! The schema of `table.yaml`, which lists the spec values, annotations and actions that generated scenarios can use.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -7,9 +7,10 @@ use serde_json::Value;
 
 use super::document;
 
-/// The table that is compiled into the program.
+/// The parsed `table.yaml`, which is embedded at compile time.
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
-    serde_saphyr::from_str(include_str!("table.yaml")).expect("a test parses the built-in table")
+    serde_saphyr::from_str(include_str!("table.yaml"))
+        .expect("the embedded table.yaml is valid, which a test checks")
 });
 
 #[derive(Debug, Deserialize)]
@@ -17,7 +18,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
 pub(crate) struct Table {
     /// Spec fields by their dotted path below `spec`.
     pub(crate) fields: BTreeMap<String, Field>,
-    /// Combinations of valid values that are invalid together.
+    /// Combinations of individually valid values that are invalid together.
     pub(crate) conflicts: Vec<BTreeMap<String, Value>>,
     /// CRD fields that are never generated, with the reason.
     #[cfg_attr(not(test), expect(dead_code, reason = "only the test of the table reads it"))]
@@ -25,11 +26,11 @@ pub(crate) struct Table {
     pub(crate) annotations: BTreeMap<String, Annotation>,
     pub(crate) actions: Vec<OtherAction>,
     pub(crate) prefixes: Vec<Prefix>,
-    /// Alternative scenario lines, by the name that `Field::prepare` uses.
+    /// For each prerequisite named in `Field::prepare`, the alternative scenario lines that create it.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 
-/// A spec field, or a group of fields.
+/// The input table's entry for a spec field or a group of fields: its test values and constraints.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Field {
@@ -37,42 +38,44 @@ pub(crate) struct Field {
     pub(crate) valid: Vec<Value>,
     /// Values that the operator must reject in a condition.
     pub(crate) invalid: Vec<Value>,
-    /// The only valid value is that of this other field.
+    /// The path of another field whose value this field must equal.
     pub(crate) copies: Option<String>,
     /// The share of seeds that use this field.
     odds: Option<f64>,
-    /// Paths that must be set too.
+    /// Spec paths that must also be set when this field is set.
     pub(crate) needs: Vec<String>,
-    /// Paths that must not be set.
+    /// Spec paths that must not be set together with this field.
     pub(crate) excludes: Vec<String>,
-    /// Names of the prerequisites that must exist first.
+    /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
     pub(crate) when: When,
-    /// The generator never removes the field.
+    /// Whether the generator must never remove the field.
     pub(crate) required: bool,
-    /// The generator sets the field together with its parent, and never changes or removes it.
+    /// Whether the field is set only together with its parent, and never changed or removed.
     pub(crate) permanent: bool,
-    /// An edit need not change any Kubernetes object at once, as with a schedule or a value that equals the default.
+    /// Whether an edit may have no immediate effect on any Kubernetes object, as with a schedule or a value that equals
+    /// the default.
     pub(crate) latent: bool,
-    /// The value is a Kubernetes type that the operator passes on, so its subfields need no rows.
+    /// Whether the value is a Kubernetes type that the operator passes through, so that its subfields need no table
+    /// entries.
     pub(crate) opaque: bool,
-    /// Every valid value tolerates the taint of an environment with dedicated nodes.
+    /// Whether every valid value tolerates the taint on dedicated nodes.
     pub(crate) tolerates: bool,
-    /// The simulator has no store that answers with this setting.
+    /// Whether this setting selects a backup store that the simulator does not provide.
     pub(crate) unreachable: bool,
 }
 
-/// The share of seeds that use a field whose row states none.
+/// The share of seeds that use a field whose entry does not set `odds`.
 const DEFAULT_ODDS: f64 = 0.05;
 
 impl Field {
-    /// The share of seeds that use this field; 0 for a group that has no value of its own.
+    /// Returns the share of seeds that use this field; 0 for a group that has no value of its own.
     pub(crate) fn odds(&self) -> f64 {
         self.odds.unwrap_or(if self.valid.is_empty() { 0.0 } else { DEFAULT_ODDS })
     }
 }
 
-/// When an input can be given.
+/// The point in a cluster's lifecycle at which a field or annotation can be set.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum When {
@@ -90,40 +93,40 @@ pub(crate) struct Annotation {
     /// Values to set, including ones that the operator must reject or ignore.
     pub(crate) valid: Vec<String>,
     pub(crate) odds: f64,
-    /// Spec paths without which the annotation means nothing.
+    /// Spec paths that must be set for the annotation to have any effect.
     pub(crate) needs: Vec<String>,
     pub(crate) when: When,
-    /// It belongs on a member's pod and not on the EtcdCluster.
+    /// Whether the annotation is set on a member's pod instead of the EtcdCluster.
     pub(crate) pod: bool,
-    /// The cluster need not converge while it is set.
+    /// Whether the annotation may keep the cluster from converging while it is set.
     pub(crate) blocks: bool,
 }
 
-/// Something that a user does outside the EtcdCluster.
+/// A user action that changes something other than the EtcdCluster, given as alternative scenario lines.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct OtherAction {
     pub(crate) lines: Vec<String>,
     pub(crate) odds: f64,
-    /// Spec paths that must be set.
+    /// Spec paths that must be set for the action to be possible.
     pub(crate) needs: Vec<String>,
 }
 
-/// Lines that lead to a rare state of the cluster. The random operations of a seed continue from there.
+/// Fixed scenario lines that lead to a rare cluster state. The random operations of a seed continue from there.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Prefix {
-    /// The planner rule or action that the lines lead to in the default environment.
+    /// The planner rule or action that these lines trigger in the default environment.
     #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
     pub(crate) reaches: String,
-    /// A patch of the spec that the cluster is created with.
+    /// A merge patch for the spec that the cluster is created with.
     pub(crate) spec: Value,
-    /// The lines that follow the creation at once.
+    /// The scenario lines that run right after the cluster is created.
     pub(crate) lines: Vec<String>,
 }
 
 impl Table {
-    /// The rows whose path is set in `spec`.
+    /// Returns the entries of the fields that are set in `spec`.
     pub(crate) fn present<'a>(
         &'a self,
         spec: &Value,
@@ -131,7 +134,7 @@ impl Table {
         self.fields.iter().filter(|(path, _)| document::get(spec, path).is_some())
     }
 
-    /// The rows at or below `path`.
+    /// Returns the entries of the fields at or below `path`.
     pub(crate) fn below<'a>(&'a self, path: &str) -> impl Iterator<Item = (&'a String, &'a Field)> {
         self.fields.iter().filter(move |(row, _)| document::is_within(row, path))
     }

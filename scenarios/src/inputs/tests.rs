@@ -1,10 +1,10 @@
-//! Holds the table to the CRD and to the reference page.
+//! Checks that the input table matches the CRD and `docs/reference.md`.
 
 use serde_json::{Value, json};
 
 use super::{TABLE, Validity, document::is_within};
 
-/// The dotted paths of all leaf fields of a schema. A list of objects has the leaves of its items.
+/// Returns the dotted paths of all leaf fields of a schema, descending into the items of object lists.
 fn leaves(schema: &Value, path: &str) -> Vec<String> {
     let properties = schema["properties"].as_object().or(schema["items"]["properties"].as_object());
     let Some(properties) = properties else { return vec![path.to_owned()] };
@@ -17,7 +17,7 @@ fn crd_fields() -> Vec<String> {
     leaves(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"], "")
 }
 
-/// Whether `value`, or an item of it, has the field at `path`.
+/// Whether `value`, or one of its array items, sets the field at `path`.
 fn sets(value: &Value, path: &str) -> bool {
     match (value, path.split_once('.')) {
         (Value::Array(items), _) => items.iter().any(|it| sets(it, path)),
@@ -55,7 +55,10 @@ fn every_row_and_exemption_is_a_crd_field() {
     }
     for (path, row) in &TABLE.fields {
         for other in row.needs.iter().chain(&row.excludes).chain(&row.copies) {
-            assert!(TABLE.below(other).next().is_some(), "{path} names {other}");
+            assert!(
+                TABLE.below(other).next().is_some(),
+                "{path} refers to {other}, which is not in table.yaml"
+            );
         }
         assert!(row.prepare.iter().all(|it| TABLE.prerequisites.contains_key(it)), "{path}");
     }

@@ -1,10 +1,10 @@
-//! Decides from the table alone whether a spec is valid.
+//! Decides whether a spec is valid using only the input table, independently of the operator's validation.
 
 use serde_json::Value;
 
 use super::{Field, Table, document, placeholder};
 
-/// The validity of a spec according to the table. The worst field decides.
+/// The validity of a spec according to the input table. A spec is as valid as its least valid field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Validity {
     /// Every value is listed as valid, and every rule between fields holds.

@@ -1,4 +1,4 @@
-//! A YAML mapping on one line, as scenario files write patches and manifests.
+//! A single-line YAML mapping, the form in which scenario files write patches and manifests.
 
 use std::{fmt, str::FromStr};
 
@@ -6,20 +6,20 @@ use serde_json::Value;
 
 use super::placeholder;
 
-/// A YAML mapping in flow style. It keeps its text, which is what the API server gets.
+/// A YAML mapping in flow style. It keeps its original text, which is sent to the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Yaml {
     text: String,
     value: Value,
 }
 
-/// Why a text cannot be used as a patch or a manifest.
+/// The error for text that cannot be parsed as a YAML patch or manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a YAML mapping such as `{{size: 3}}`: {0}")]
 pub struct InvalidYaml(String);
 
 impl Yaml {
-    /// The mapping as JSON, with placeholders unexpanded.
+    /// Returns the mapping as JSON, with placeholders unexpanded.
     #[must_use]
     pub fn value(&self) -> &Value {
         &self.value
@@ -48,7 +48,8 @@ impl FromStr for Yaml {
     }
 }
 
-/// YAML reads `{size:5}` as the key `size:5` without a value, which a merge patch would silently ignore.
+/// Finds a key that lacks the space after its colon. YAML reads `{size:5}` as the key `size:5` with a null value, which
+/// a merge patch would silently ignore.
 fn key_with_value(value: &Value) -> Option<&str> {
     match value {
         Value::Array(items) => items.iter().find_map(key_with_value),
@@ -86,7 +87,7 @@ fn flow(value: &Value) -> String {
     }
 }
 
-/// A string without quotes where no YAML version reads it as another type.
+/// Formats a string as a YAML scalar, quoting it unless every YAML version reads it as a string.
 fn scalar(text: &str) -> String {
     const KEYWORDS: [&str; 11] =
         ["true", "false", "null", "yes", "no", "on", "off", "y", "n", "inf", "nan"];

@@ -1,13 +1,13 @@
-//! The cluster of any operator, as its adapter reads it.
+//! Reads the custom resource of a third-party operator through its [`Adapter`].
 //!
-//! Always holds: what the adapter does not read is not held against the operator.
+//! Invariant: a field that the adapter does not map never causes a check to fail.
 
 use chaos::observation::{Condition, Resource};
 use kube::api::DynamicObject;
 
 use crate::adapter::{Adapter, Expression};
 
-/// `usual` has what all kinds have by convention: metadata, phase and conditions.
+/// Reads the adapter's fields from `object`. `usual` supplies the conventional ones: metadata, phase and conditions.
 pub(super) fn resource(adapter: &Adapter, object: &DynamicObject, mut usual: Resource) -> Resource {
     let (read, object) = (&adapter.read, serde_json::to_value(object).unwrap_or_default());
     let count =

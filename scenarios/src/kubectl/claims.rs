@@ -1,4 +1,4 @@
-//! The volume claims under a pod.
+//! Deletes the PVCs that a pod mounts.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Api, Client, api::DeleteParams};
@@ -6,8 +6,7 @@ use kube::{Api, Client, api::DeleteParams};
 use super::{failed, unless_gone};
 use crate::world::WorldFailed;
 
-/// Deletes the claims that a pod uses, and gives their names. They stay, terminating, until no pod
-/// uses them any more.
+/// Deletes the PVCs that a pod mounts and returns their names. They stay in `Terminating` until no pod uses them.
 pub(crate) async fn delete(kube: Client, ns: &str, pod: &str) -> Result<Vec<String>, WorldFailed> {
     let pods: Api<Pod> = Api::namespaced(kube.clone(), ns);
     let found = pods.get_opt(pod).await;
@@ -19,7 +18,7 @@ pub(crate) async fn delete(kube: Client, ns: &str, pod: &str) -> Result<Vec<Stri
     for name in &names {
         let deleted = claims.delete(name, &DeleteParams::default()).await;
         unless_gone(deleted.map(drop))
-            .map_err(|error| failed(&format!("delete claim {name}"), error))?;
+            .map_err(|error| failed(&format!("delete PVC {name}"), error))?;
     }
     Ok(names)
 }

@@ -1,7 +1,7 @@
-//! With what the user connects over TLS.
+//! Connects test clients to etcd members, using the client TLS Secret that the status names.
 //!
-//! Owns: the Secret that the status names, as an application has it mounted.
-//! Always holds: it is as old as a kubelet lets it get, so that a member is met with what clients really have.
+//! The Secret is cached for as long as a kubelet may leave a mounted copy stale, so members see the credentials that
+//! real clients would have.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,17 +16,17 @@ use tokio::time::Instant;
 use super::WayIn;
 use crate::world::World;
 
-/// A kubelet brings the files of a Secret up to date about as often.
+/// How long a Secret is cached. This is about how often the kubelet refreshes a mounted Secret.
 const AS_OLD_AS: Duration = Duration::from_secs(90);
 
-/// What was read last.
+/// A TLS client configuration, with the name of its Secret and the time at which it was read.
 struct Read {
     at: Instant,
     secret: String,
     client: TlsClient,
 }
 
-/// The way to members for one who may need a certificate.
+/// Connects to etcd members, with a cached client certificate if the cluster uses TLS.
 #[derive(Clone)]
 pub(crate) struct Keys {
     world: Arc<dyn World>,
@@ -39,12 +39,12 @@ impl Keys {
         Self { world, namespace: namespace.to_owned(), read: Arc::default() }
     }
 
-    /// What comes next is another cluster, whose Secret is mounted anew.
+    /// Clears the cached Secret. Call this when the cluster is replaced by a new one.
     pub(crate) fn forget(&self) {
         *self.read.lock() = None;
     }
 
-    /// Connects to `host:port`, as the status says of the cluster.
+    /// Connects to `host:port`, using TLS if `way` names a client Secret.
     pub(crate) fn dial(
         &self,
         way: &WayIn,
@@ -61,7 +61,7 @@ impl Keys {
         })
     }
 
-    /// What was read of a Secret, and whether a pod would have nothing newer yet.
+    /// Returns the cached TLS configuration for `secret`, and whether it is still fresh.
     fn known(&self, secret: &str) -> Option<(TlsClient, bool)> {
         let read = self.read.lock();
         let read = read.as_ref().filter(|read| read.secret == secret)?;
@@ -76,9 +76,9 @@ impl Keys {
         let secrets: Api<Secret> = Api::namespaced(self.world.kube(), &self.namespace);
         let found = secrets.get_opt(secret).await.map_err(|it| it.to_string())?;
         let Some(found) = found else {
-            // A pod keeps what was mounted when the Secret goes.
+            // A pod keeps its mounted files when the Secret is deleted.
             let known = known.map(|(client, _)| client);
-            return known.ok_or_else(|| format!("Secret {secret} is not there"));
+            return known.ok_or_else(|| format!("Secret {secret} does not exist"));
         };
         let text = |key: &str| {
             let bytes = found.data.as_ref().and_then(|data| data.get(key));

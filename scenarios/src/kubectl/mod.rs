@@ -1,7 +1,7 @@
-//! What everybody can read of a cluster, with kubectl and an etcd client in hand.
+//! Reads a cluster as a user with kubectl and an etcd client would: the custom resource, pods, PVCs and client
+//! endpoints.
 //!
-//! Owns: a cluster's resource, pods and volume claims, and the way to its members.
-//! Always holds: nothing here comes from the operator's code.
+//! Invariant: observations do not use the operator's own observation code.
 
 mod adapted;
 pub(crate) mod claims;
@@ -18,7 +18,7 @@ pub(crate) use self::{
 };
 use crate::world::WorldFailed;
 
-/// What is gone or has been replaced needs no deletion.
+/// Treats 404 Not Found and 409 Conflict as success, since a deleted or replaced object needs no deletion.
 pub(crate) fn unless_gone(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
     match result {
         Err(kube::Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(()),
@@ -30,7 +30,7 @@ pub(crate) fn failed(doing: &str, error: impl std::error::Error) -> WorldFailed 
     WorldFailed::Kubernetes { doing: doing.to_owned(), why: chain(&error) }
 }
 
-/// An error with everything that caused it.
+/// Formats an error with its chain of sources, omitting repeated text.
 pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

@@ -1,8 +1,7 @@
-//! The pods of a cluster.
+//! Lists the member pods of a cluster and extracts the fields that checks need.
 //!
-//! Owns: which pods count as the cluster's, and what of them matters.
-//! Always holds: a pod belongs by its name, `CLUSTER-ORDINAL`, not by labels that an operator may
-//! forget; unless an adapter says which do.
+//! Pods are matched by name (`CLUSTER-ORDINAL`), since an operator may omit labels. An adapter can supply its own
+//! selector.
 
 use chaos::observation::Pod;
 use k8s_openapi::api::core::v1 as core;
@@ -11,7 +10,7 @@ use kube::{Api, Client, api::ListParams};
 use super::failed;
 use crate::{adapter::Adapter, world::WorldFailed};
 
-/// A pod and the address to ask its member at.
+/// A member pod and its IP address, which is `None` if the pod has none or has terminated.
 pub(crate) type Addressed = (Pod, Option<String>);
 
 pub(crate) async fn read(
@@ -25,11 +24,11 @@ pub(crate) async fn read(
     let found = found.map_err(|error| failed("list the pods", error))?;
     let claims: Api<core::PersistentVolumeClaim> = Api::namespaced(api.into_client(), namespace);
     let claims = claims.list(&ListParams::default()).await;
-    let claims = claims.map_err(|error| failed("list the volume claims", error))?;
+    let claims = claims.map_err(|error| failed("list the PVCs", error))?;
     Ok(of(cluster, &found.items, &claims.items, adapter))
 }
 
-/// The pods of the cluster among all, in the order of their numbers, or else the oldest first.
+/// Selects the pods of `cluster` from `found`, sorted by ordinal and then by creation time.
 pub(crate) fn of(
     cluster: &str,
     found: &[core::Pod],
@@ -76,20 +75,21 @@ fn read_one(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Addresse
         restarts: u32::try_from(restarts).unwrap_or(0),
         member: None,
     };
-    // The kubelet tells of a started container up to a second late; its member answers before.
+    // The kubelet reports a started container up to a second late, so keep the address unless the pod has terminated.
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     (view, status.pod_ip.filter(|_| !ended))
 }
 
 fn memory_limit(pod: &core::Pod) -> Option<String> {
     let containers = &pod.spec.as_ref()?.containers;
-    // A mesh may have put its own first.
+    // A service mesh may have injected its container first.
     let container = containers.iter().find(|it| it.name == "etcd").or(containers.first())?;
     let limits = container.resources.as_ref()?.limits.as_ref()?;
     Some(limits.get("memory")?.0.clone())
 }
 
-/// The first volume claim that the pod names, as far as it is there.
+/// Looks up the first PVC that the pod mounts. Returns `None` if it mounts none, and `Some(None)` if the PVC does not
+/// exist.
 fn claim<'a>(
     pod: &core::Pod,
     claims: &'a [core::PersistentVolumeClaim],

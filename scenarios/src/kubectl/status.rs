@@ -1,7 +1,4 @@
-//! An EtcdCluster as everybody can read it.
-//!
-//! Owns: which fields of ours are read.
-//! Always holds: a field that is not there is read as "not said yet".
+//! Reads an EtcdCluster as untyped JSON, as any Kubernetes client would. Missing fields count as not yet reported.
 
 use chaos::observation::{Condition, Resource};
 use kube::{Api, Client, ResourceExt, api::DynamicObject};
@@ -14,21 +11,21 @@ use crate::{
     world::WorldFailed,
 };
 
-/// The EtcdClusters of a namespace.
+/// Returns the API for the EtcdClusters of a namespace, or for the adapter's resource kind.
 pub(crate) fn api(kube: Client, namespace: &str, adapter: Option<&Adapter>) -> Api<DynamicObject> {
     Api::namespaced_with(kube, namespace, &resource_of(adapter))
 }
 
-/// The resource, and the endpoint that its status tells to clients.
+/// A parsed EtcdCluster and the client endpoint from its status, if there is one.
 pub(crate) type Found = (Resource, Option<WayIn>);
 
-/// Where the status sends clients.
+/// The etcd client endpoint that a cluster's status advertises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WayIn {
-    /// Empty where clients go to the pods themselves.
+    /// The Service host name; empty if clients connect directly to pods.
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// The Secret with which they connect, if that is over TLS.
+    /// The name of the client TLS Secret, if the endpoint uses TLS.
     pub(crate) secret: Option<String>,
 }
 
@@ -65,7 +62,7 @@ fn resource(object: &DynamicObject) -> Resource {
         annotations: metadata.annotations.clone().unwrap_or_default(),
         generation: metadata.generation.unwrap_or_default(),
         wanted: number(&object.data["spec"]["size"]),
-        // As the tag of an image has it.
+        // The version may have a leading `v`, like an image tag.
         version: text(&object.data["spec"]["version"]).trim_start_matches('v').to_owned(),
         memory_limit: said(&object.data["spec"]["resources"]["limits"]["memory"]),
         volume_size: said(&object.data["spec"]["storage"]["size"]),
@@ -103,7 +100,7 @@ fn conditions(status: &Value) -> Vec<Condition> {
         .collect()
 }
 
-/// What the condition `Progressing` says.
+/// Returns the message of the `Progressing` condition.
 fn progress(status: &Value) -> String {
     let conditions = status["conditions"].as_array().into_iter().flatten();
     let mut progressing = conditions.filter(|it| it["type"] == "Progressing");

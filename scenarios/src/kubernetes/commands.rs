@@ -1,12 +1,9 @@
-//! What a host offers beyond what a user of the cluster may do, as a table of commands.
+//! User-supplied shell commands that inject the faults which the Kubernetes API cannot, such as powering off a node.
 //!
-//! Owns: the names of the commands, what each is told in its environment, and running one.
-//! Always holds: what is not in the table is refused with the name to add; a command that fails or
-//! does not end says so with its last words.
-//! Deliberately does not know: any host. Whether a node is a machine, a container or a namespace is
-//! the table's business.
+//! Only these commands know whether a node is a machine, a container or a namespace. A missing command is reported by
+//! name, and a failed one with the last line of its stderr.
 //!
-//! The file is YAML, a name and a line for `sh` each:
+//! The file is a YAML map from command name to a line for `sh`:
 //!
 //! ```yaml
 //! node-off: docker stop --time 0 "$NODE"
@@ -23,42 +20,41 @@ use crate::{
     world::{WorldFailed, lacks},
 };
 
-/// Time that a command has. Longer than a node takes to start.
+/// The timeout for one host command. It is longer than a node takes to start.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Everything that a table may offer. All variables are set for every command, as far as they
-/// have a value.
+/// The name of a command in the `--commands` file. Every command gets all the environment variables that have a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Offer {
     /// `kill -9` on the process in container `$CONTAINER_ID` of pod `$POD` on `$NODE`.
     Kill,
-    /// Stops that process where it is (SIGSTOP).
+    /// Suspends the container's process with `SIGSTOP`.
     Pause,
-    /// Lets it go on (SIGCONT).
+    /// Resumes the container's process with `SIGCONT`.
     Resume,
-    /// Drops every packet from address `$FROM_IP` to `$TO_IP`, and only that way.
+    /// Drops all packets from `$FROM_IP` to `$TO_IP`, in that direction only.
     Cut,
-    /// Takes every cut back.
+    /// Removes all network partitions.
     Heal,
-    /// Pulls the plug of `$NODE`.
+    /// Powers off `$NODE` abruptly.
     NodeOff,
-    /// Powers `$NODE` on; it comes back with its disk.
+    /// Powers on `$NODE`, with its disk intact.
     NodeOn,
-    /// Stops the kubelet of `$NODE`; containers go on.
+    /// Stops the kubelet of `$NODE`; its containers keep running.
     KubeletDown,
     KubeletUp,
-    /// Stops the API server's process where it is: its clients hang.
+    /// Suspends the API server process, so that requests hang.
     ApiFreeze,
-    /// Lets it go on.
+    /// Resumes the suspended API server process.
     ApiThaw,
-    /// Ends the API server's process: its clients are refused.
+    /// Kills the API server process, so that connections are refused.
     ApiKill,
     ApiStart,
 }
 
 impl Offer {
-    /// The name in the table.
+    /// Returns the command's key in the `--commands` file.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -79,45 +75,48 @@ impl Offer {
     }
 }
 
-/// The commands of a host.
+/// The shell command for each [`HostCommand`], as read from the `--commands` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Commands(BTreeMap<Offer, String>);
 
-/// A command with what it is told.
+/// The environment variables passed to a host command.
 pub(crate) type Told = Vec<(&'static str, String)>;
 
 impl Commands {
-    /// Reads a table.
+    /// Reads a `--commands` file.
     ///
     /// # Errors
-    /// When the file cannot be read or is no table; the text is complete.
+    ///
+    /// Returns a message for the user if the file cannot be read or parsed.
     pub fn read(path: &Path) -> Result<Self, String> {
         let text = text::read(path);
         let text = text.map_err(|error| format!("failed to read {}: {error}", path.display()))?;
         serde_saphyr::from_str(&text::lines_for_shell(&text))
-            .map_err(|error| format!("{} is no table of commands: {error}", path.display()))
+            .map_err(|error| format!("{} is not a valid commands file: {error}", path.display()))
     }
 
-    /// Whether the table has this one.
+    /// Checks that the command is defined.
     ///
     /// # Errors
-    /// Says what to add.
+    ///
+    /// Names the command to add to the `--commands` file.
     pub(crate) fn need(&self, offer: Offer) -> Result<(), WorldFailed> {
         if self.0.contains_key(&offer) {
             return Ok(());
         }
         let name = offer.name();
         Err(lacks(&format!(
-            " (a user of a cluster cannot; where the host can, give a table with the command \
-             `{name}` by --commands FILE, see the README of scenarios)"
+            " (this needs access to the host: define the command `{name}` in a file and pass it \
+             with --commands FILE; see scenarios/README.md)"
         )))
     }
 
-    /// Runs one.
+    /// Runs a host command with the environment variables in `told`.
     ///
     /// # Errors
-    /// When it is not in the table, fails, or does not end.
+    ///
+    /// Fails if the command is not defined, exits with an error, or times out.
     pub(crate) async fn run(&self, offer: Offer, told: &Told) -> Result<(), WorldFailed> {
         self.need(offer)?;
         let line = &self.0[&offer];
@@ -125,7 +124,7 @@ impl Commands {
         let why = match ended {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("it did not end within {} s", DEADLINE.as_secs()),
+            Err(_) => format!("timed out after {} s", DEADLINE.as_secs()),
         };
         Err(WorldFailed::Host { doing: format!("`{line}` ({})", offer.name()), why })
     }
@@ -146,7 +145,7 @@ async fn run(line: &str, told: &Told) -> io::Result<()> {
         return Ok(());
     }
     let words = String::from_utf8_lossy(&output.stderr);
-    let words = words.trim().lines().last().unwrap_or("no words").to_owned();
+    let words = words.trim().lines().last().unwrap_or("no output on stderr").to_owned();
     Err(io::Error::other(format!("{}: {words}", output.status)))
 }
 

@@ -1,9 +1,6 @@
-//! The way to the API server that a kubeconfig names.
+//! Connects to the API server selected by a kubeconfig.
 //!
-//! Owns: the client's configuration, and the same choice as arguments and environment of other
-//! programs.
-//! Always holds: kubectl, an operator program and this process speak to the same cluster as the
-//! same user.
+//! Invariant: this process, kubectl and an operator child process all use the same cluster and credentials.
 
 use std::{io::Write, time::Duration};
 
@@ -19,7 +16,7 @@ use crate::{kubectl::chain, world::CannotBegin};
 /// Time allowed for opening a connection to the API server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A cluster and who we are there.
+/// A Kubernetes client, with the configuration and options that it was built from.
 pub(crate) struct Connection {
     pub(crate) config: Config,
     pub(crate) kube: Client,
@@ -27,23 +24,24 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Reads the kubeconfig and makes a client of it.
+    /// Loads the kubeconfig and creates a client.
     pub(crate) async fn open(options: &KubeOptions) -> Result<Self, CannotBegin> {
         let config = configuration(options).await;
         let mut config = config.map_err(|error| {
             let why = chain(&*error);
             CannotBegin(format!(
-                "failed to find a cluster: {why}\n  say --kubeconfig FILE (and --context NAME), or \
-                 set KUBECONFIG"
+                "failed to find a cluster: {why}\n  pass --kubeconfig FILE (and --context \
+                 NAME), or set KUBECONFIG"
             ))
         })?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
-        let kube = Client::try_from(config.clone())
-            .map_err(|error| CannotBegin(format!("failed to make a client: {}", chain(&error))))?;
+        let kube = Client::try_from(config.clone()).map_err(|error| {
+            CannotBegin(format!("failed to create a Kubernetes client: {}", chain(&error)))
+        })?;
         Ok(Self { config, kube, options: options.clone() })
     }
 
-    /// What tells kubectl which cluster it is.
+    /// Returns the `--kubeconfig` and `--context` arguments that point kubectl at the same cluster.
     pub(crate) fn kubectl_arguments(&self) -> Vec<String> {
         let mut words = Vec::new();
         if let Some(path) = &self.options.kubeconfig {
@@ -55,8 +53,8 @@ impl Connection {
         words
     }
 
-    /// A kubeconfig whose current context is the wanted one, for a program that cannot be told
-    /// another. Only this user may read it; it is gone when the handle is.
+    /// Writes a temporary kubeconfig whose current context is the selected one, for programs that have no `--context`
+    /// flag. The file is readable only by its owner and is deleted on drop.
     pub(crate) fn kubeconfig_file(&self) -> Result<NamedTempFile, Box<dyn std::error::Error>> {
         let mut kubeconfig = match &self.options.kubeconfig {
             Some(path) => Kubeconfig::read_from(path)?,

@@ -1,10 +1,10 @@
-//! `kubectl port-forward`, for clusters whose pods have no address that can be reached from here.
+//! Runs `kubectl port-forward` for clusters whose pod IPs are not reachable from this machine.
 //!
-//! Owns: one kubectl per pod, started when the pod is first wanted and again after it has ended.
-//! Always holds: a forwarding belongs to one pod by UID; kubectl ends when the handle is dropped.
+//! There is one kubectl process per pod UID and port. It starts on demand, restarts after it exits, and is killed on
+//! drop.
 //!
-//! kubectl and not a websocket of our own: whoever has such a cluster has kubectl, it is the client
-//! that this protocol is tested with, and nothing else here needs websockets.
+//! kubectl is used instead of a WebSocket client because it is the reference client for this protocol, users have it
+//! installed, and nothing else here needs WebSockets.
 
 use std::{collections::BTreeMap, io, net::SocketAddr, process::Stdio, sync::Arc, time::Duration};
 
@@ -20,18 +20,18 @@ use tokio::{
     time::timeout,
 };
 
-/// Time that kubectl has to say where it listens.
+/// How long to wait for kubectl to print its listening address.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Starting = Shared<BoxFuture<'static, Result<Arc<Forwarding>, String>>>;
 
-/// Starts forwardings and knows those that run.
+/// Starts `kubectl port-forward` processes on demand and reuses the running ones.
 pub(super) struct Forwarder {
-    /// `port-forward`'s arguments before the pod.
+    /// The kubectl arguments that precede the pod name.
     arguments: Vec<String>,
-    /// Where kubectl is watched over: not on the runtime of whoever asks, which may end sooner.
+    /// The runtime that supervises kubectl. The caller's runtime may shut down earlier.
     runtime: Handle,
-    /// By UID of the pod and port.
+    /// The starting and running port forwards, by pod UID and port.
     known: Mutex<BTreeMap<(String, u16), Starting>>,
 }
 
@@ -48,13 +48,13 @@ impl Forwarding {
 }
 
 impl Forwarder {
-    /// Forwards to pods of this namespace.
+    /// Creates a forwarder for the pods of `namespace`.
     pub(super) fn new(mut kubectl_arguments: Vec<String>, namespace: &str) -> Self {
         kubectl_arguments.extend(["--namespace", namespace, "port-forward"].map(str::to_owned));
         Self { arguments: kubectl_arguments, runtime: Handle::current(), known: Mutex::default() }
     }
 
-    /// The local address that leads to this port of the pod.
+    /// Returns a local address that is forwarded to `port` of the pod, starting kubectl if needed.
     pub(super) async fn way_to(
         &self,
         pod: &str,
@@ -63,7 +63,7 @@ impl Forwarder {
     ) -> Result<SocketAddr, String> {
         let starting = {
             let mut known = self.known.lock();
-            // Those that have not ended: still starting, or running.
+            // Keep only the forwards that are starting or running.
             known.retain(|_, it| it.peek().is_none_or(|it| it.as_ref().is_ok_and(|it| it.runs())));
             let start = || self.start(pod, port);
             known.entry((uid.to_owned(), port)).or_insert_with(start).clone()
@@ -71,7 +71,7 @@ impl Forwarder {
         starting.await.map(|forwarding| forwarding.at)
     }
 
-    /// In a task of its own, so that a caller who loses patience does not end it for the others.
+    /// Starts kubectl in its own task, so that one caller's timeout does not cancel it for the others.
     fn start(&self, pod: &str, port: u16) -> Starting {
         let mut command = Command::new("kubectl");
         command
@@ -86,13 +86,13 @@ impl Forwarder {
             match timeout(START_TIMEOUT, forward(command)).await {
                 Ok(result) => result.map_err(|error| match error.kind() {
                     io::ErrorKind::NotFound => {
-                        "pods cannot be reached from here, and there is no kubectl on the PATH to \
-                         forward their ports"
+                        "pod IPs are not reachable from this machine, and port forwarding needs \
+                         kubectl; install kubectl and add it to PATH"
                             .to_owned()
                     }
                     _ => format!("failed to forward a port with kubectl: {error}"),
                 }),
-                Err(_) => Err("kubectl port-forward did not begin".to_owned()),
+                Err(_) => Err("timed out waiting for kubectl port-forward to start".to_owned()),
             }
         });
         let started = started.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
@@ -103,12 +103,12 @@ impl Forwarder {
 async fn forward(mut command: Command) -> io::Result<Arc<Forwarding>> {
     let mut kubectl = command.spawn()?;
     let (Some(stdout), Some(mut stderr)) = (kubectl.stdout.take(), kubectl.stderr.take()) else {
-        return Err(io::Error::other("kubectl has no output"));
+        return Err(io::Error::other("failed to capture the output of kubectl"));
     };
     let mut lines = BufReader::new(stdout).lines();
     while let Some(line) = lines.next_line().await? {
         let Some(at) = listening(&line) else { continue };
-        // It tells of every connection; somebody has to take that.
+        // kubectl logs every connection, so drain its pipes to keep it from blocking.
         tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
         tokio::spawn(async move { tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await });
         let kubectl = Mutex::new(kubectl);
@@ -119,7 +119,7 @@ async fn forward(mut command: Command) -> io::Result<Arc<Forwarding>> {
     Err(io::Error::other(why.trim().to_owned()))
 }
 
-/// The address in `Forwarding from 127.0.0.1:40123 -> 2379`.
+/// Parses the local address from a line such as `Forwarding from 127.0.0.1:40123 -> 2379`.
 fn listening(line: &str) -> Option<SocketAddr> {
     let (address, _) = line.strip_prefix("Forwarding from ")?.split_once(" -> ")?;
     address.parse().ok()

@@ -1,13 +1,11 @@
-//! The machinery of the world `kube`: a real cluster, as one of its users sees it.
+//! Support for `--world kube`, which runs scenarios on a real Kubernetes cluster.
 //!
-//! Reading order: [`KubeOptions`] (what is said on the command line), `connection` (the way to the
-//! API server), `namespace` (of a run), `reach` with `forward` (the way to pods), `operator` (who looks
-//! after the cluster), [`commands`] (what the host offers) and `sampler` (what the status says, five times a
-//! second). [`crate::worlds`] puts them together.
+//! Start with [`KubeOptions`], then `connection` (the API client), `namespace`, `pod_dialer` and `port_forward` (access
+//! to pods), `operator` (the operator under test), [`host_commands`] (fault injection) and `sampler` (status polling).
+//! [`crate::worlds`] combines them.
 //!
-//! Always holds: nothing outside the run's namespace is changed that is not put back at the end,
-//! whether the run passes, fails, panics or is interrupted.
-//! Deliberately does not know: how the operator decides anything, and which cluster it is.
+//! Invariant: changes outside the run's namespace are reverted at the end, whether the run passes, fails, panics or is
+//! interrupted.
 
 pub mod commands;
 pub(crate) mod connection;

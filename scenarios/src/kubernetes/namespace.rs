@@ -1,8 +1,6 @@
-//! The namespace that a run takes place in.
+//! Creates and cleans up the namespace of a scenario run.
 //!
-//! Owns: making it, and leaving nothing behind.
-//! Always holds: a namespace that was there before stays, without what the run made in it.
-//! Deliberately does not know: what the run does in it.
+//! Invariant: an existing namespace is kept, and only the objects that the run created are removed from it.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -20,20 +18,20 @@ use crate::{
     world::CannotBegin,
 };
 
-/// Time that Kubernetes has to take everything down.
+/// How long to wait for Kubernetes to delete everything that the run created.
 const LEAVING: Duration = Duration::from_secs(120);
 
-/// The namespace of one run.
+/// The namespace in which a scenario runs, either created for the run or given by the user.
 pub(crate) struct RunNamespace {
     kube: Client,
     pub(crate) name: String,
     ours: bool,
-    /// Claims that were there before, by UID.
+    /// The UIDs of the PVCs that existed before the run.
     before: BTreeSet<String>,
 }
 
 impl RunNamespace {
-    /// Moves into the namespace, or makes one.
+    /// Uses the existing namespace `given`, or creates a temporary one if that is `None`.
     pub(crate) async fn enter(kube: &Client, given: Option<&str>) -> Result<Self, CannotBegin> {
         let namespaces: Api<Namespace> = Api::all(kube.clone());
         let name = match given {
@@ -42,7 +40,7 @@ impl RunNamespace {
         };
         let name = name.map_err(|error| {
             let doing = given
-                .map_or("make a namespace".to_owned(), |it| format!("find the namespace {it}"));
+                .map_or("create a namespace".to_owned(), |it| format!("find the namespace {it}"));
             CannotBegin(format!("failed to {doing}: {}", chain(&error)))
         })?;
         let mut entered =
@@ -50,7 +48,7 @@ impl RunNamespace {
         entered.before = entered.claims().await.map_or_else(
             |error| {
                 Err(CannotBegin(format!(
-                    "failed to list the claims in {}: {}",
+                    "failed to list the PVCs in namespace {}: {}",
                     entered.name,
                     chain(&error)
                 )))
@@ -60,7 +58,8 @@ impl RunNamespace {
         Ok(entered)
     }
 
-    /// A cluster of the story's name would be taken for the run's own, and deleted at its end.
+    /// Fails if the namespace already has an EtcdCluster named `cluster`, which the run would mistake for its own and
+    /// delete.
     pub(crate) async fn has_room_for(
         &self,
         cluster: &str,
@@ -73,17 +72,21 @@ impl RunNamespace {
             Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
             Err(error) => chain(&error),
             Ok(_) => {
-                format!("a cluster `{cluster}` is there already; name another namespace, or none")
+                format!(
+                    "a cluster named `{cluster}` already exists; choose another --namespace, or \
+                     omit it to use a temporary one"
+                )
             }
         };
-        Err(CannotBegin(format!("failed to run in {}: {why}", self.name)))
+        Err(CannotBegin(format!("failed to run in namespace {}: {why}", self.name)))
     }
 
-    /// Takes down what the run made, and waits until it is gone. `made` has the names of what has claims besides
-    /// the cluster.
+    /// Deletes what the run created and waits until it is gone. `made` names the other objects, besides `cluster`,
+    /// whose PVCs are deleted.
     ///
     /// # Errors
-    /// Says what could not be taken down, and how to do it by hand.
+    ///
+    /// Returns the reason for the failure and a command for manual cleanup.
     pub(crate) async fn leave(
         &self,
         cluster: &str,
@@ -98,9 +101,9 @@ impl RunNamespace {
         let why = match timeout(LEAVING, self.take_down(cluster, made, adapter)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => chain(&error),
-            Err(_) => format!("it is not gone after {} s", LEAVING.as_secs()),
+            Err(_) => format!("deletion did not finish within {} s", LEAVING.as_secs()),
         };
-        Err(format!("failed to clean up: {why}; by hand: `{by_hand}`"))
+        Err(format!("failed to clean up: {why}; to finish by hand, run `{by_hand}`"))
     }
 
     async fn take_down(
@@ -128,7 +131,7 @@ impl RunNamespace {
         }
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
         for (uid, name) in self.claims().await? {
-            // Others may have made claims there meanwhile.
+            // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
             if !self.before.contains(&uid) && made.iter().chain([&cluster]).any(is_named) {
                 gone(claims.delete(&name, &DeleteParams::default()).await)?;
@@ -137,7 +140,7 @@ impl RunNamespace {
         Ok(())
     }
 
-    /// The claims in the namespace: UID and name.
+    /// Returns the UID and name of each PVC in the namespace.
     async fn claims(&self) -> Result<Vec<(String, String)>, kube::Error> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
         let found = claims.list(&ListParams::default()).await?;
@@ -161,7 +164,7 @@ async fn create(namespaces: &Api<Namespace>) -> Result<String, kube::Error> {
     Ok(made.metadata.name.unwrap_or_default())
 }
 
-/// What is to be deleted and is not there is as good as deleted.
+/// Treats 404 Not Found as a successful deletion.
 fn gone<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
     match answer {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),

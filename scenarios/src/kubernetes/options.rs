@@ -1,8 +1,4 @@
-//! What is said about a real cluster on the command line.
-//!
-//! Owns: the options, and how a reproduce line repeats them.
-//! Always holds: options that are left out are not repeated.
-//! Deliberately does not know: what a cluster is.
+//! The command-line options of `--world kube`, and their conversion back to arguments for a reproduce command.
 
 use std::{
     convert::Infallible,
@@ -17,43 +13,43 @@ use clap::{Args, ValueEnum};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "For --world kube")]
 pub struct KubeOptions {
-    /// The kubeconfig; else KUBECONFIG, else ~/.kube/config.
+    /// Path of the kubeconfig. Defaults to KUBECONFIG, then ~/.kube/config.
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// A context of the kubeconfig; else its current one.
+    /// The kubeconfig context to use. Defaults to the current context.
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// Run in this namespace, which exists; else one is made for the run and deleted at its end.
+    /// Run in this existing namespace. By default, a temporary namespace is created and deleted after the run.
     #[arg(long, value_name = "NAME")]
     pub namespace: Option<String>,
-    /// Leave the cluster and its namespace as they are when the run does not pass.
+    /// Keep the etcd cluster and its namespace if the run does not pass.
     #[arg(long)]
     pub keep: bool,
-    /// Who looks after the cluster: `deployed` (an operator that runs there already), `in-process`
-    /// (this build's, from here), or the path of an operator program to run from here. With --adapter,
-    /// in the worlds `serve` and `process`: a line for `sh` that runs the operator.
+    /// The operator to test: `deployed` (already running in the cluster), `in-process` (this build's operator), or the
+    /// path of an operator executable to run locally. With --adapter and --world `serve` or `process`: a shell command
+    /// that runs the operator.
     #[arg(long, value_name = "deployed|in-process|PATH|COMMAND", default_value_t)]
     pub operator: OperatorChoice,
-    /// Image of etcd without its tag, in place of the default; the tag is `v` and the version.
+    /// The etcd image repository, without a tag, to use instead of the default. The tag is `v` followed by the version.
     #[arg(long, value_name = "REPOSITORY")]
     pub image: Option<String>,
-    /// What the host offers beyond what a user of the cluster may do: a table of commands.
+    /// A YAML file of shell commands for faults that need host access, such as powering off a node.
     #[arg(long, value_name = "FILE")]
     pub commands: Option<PathBuf>,
-    /// How pods are reached from here.
+    /// How to connect to pods from this machine.
     #[arg(long, value_enum, default_value_t)]
     pub reach: ReachChoice,
 }
 
-/// Who looks after the cluster.
+/// The value of `--operator`: which operator the run tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum OperatorChoice {
-    /// An operator that runs in the cluster already.
+    /// An operator that is already running in the cluster.
     #[default]
     Deployed,
     /// This build's operator, in this process.
     InProcess,
-    /// An operator program, as a child process.
+    /// An operator executable, run as a child process.
     Program(PathBuf),
 }
 
@@ -79,20 +75,20 @@ impl fmt::Display for OperatorChoice {
     }
 }
 
-/// How pods are reached.
+/// How to connect to pods from this machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum ReachChoice {
-    /// By their addresses where that works, else through `kubectl port-forward`.
+    /// Connect to pod IPs if they are reachable, and otherwise use `kubectl port-forward`.
     #[default]
     Auto,
-    /// By their addresses.
+    /// Connect directly to pod IPs.
     Direct,
-    /// Through `kubectl port-forward`.
+    /// Connect through `kubectl port-forward`.
     Forward,
 }
 
 impl KubeOptions {
-    /// The options as words of a command line; those that are left out are not among them.
+    /// Returns the options as command-line arguments, omitting those that have their default value.
     #[must_use]
     pub fn words(&self) -> Vec<String> {
         let path = |path: &Path| path.display().to_string();

@@ -1,10 +1,7 @@
-//! The way from here to pods, by address or by the name of a Service.
+//! Connects from this machine to pods, by pod IP or Service name, either directly or through `kubectl port-forward`.
 //!
-//! Owns: which pods and endpoints there are, and whether pods are reached directly or through
-//! kubectl.
-//! Always holds: a Service leads to its ready endpoints in turn, and past one that cannot be
-//! reached to the next, as a Service inside the cluster does; while the API server does not
-//! answer, what was last heard of counts.
+//! Connections to a Service rotate through its ready endpoints and skip unreachable ones. While the API server is down,
+//! the last known endpoints are used.
 
 use std::{
     io,
@@ -38,28 +35,28 @@ use tonic::transport;
 use super::{ReachChoice, connection::Connection, forward::Forwarder};
 use crate::kubectl::chain;
 
-/// Time that users allow for opening a connection.
+/// The connection timeout of test clients.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Limits of a connection to a member.
+/// The timeouts of a connection to an etcd member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Time allowed for opening it. A pod on a lost node answers nothing at all.
+    /// The connection timeout. A pod on a lost node never responds.
     pub(crate) connect: Duration,
-    /// Time between two signs of life, and time allowed for the answer.
+    /// The interval between HTTP/2 keep-alive pings, and the timeout for their replies.
     pub(crate) keep_alive: Duration,
 }
 
 const USERS: Limits = Limits { connect: CONNECT_TIMEOUT, keep_alive: Duration::from_secs(3) };
 
-/// How pods are reached, once that is known.
+/// Whether pods are reached directly by IP or through `kubectl port-forward`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
     Direct,
     Forward,
 }
 
-/// The way to the pods of one namespace.
+/// Opens connections to the pods and Services of one namespace.
 pub(crate) struct Reach {
     pods: Store<Pod>,
     slices: Store<EndpointSlice>,
@@ -70,7 +67,7 @@ pub(crate) struct Reach {
 }
 
 impl Reach {
-    /// Begins to watch pods and endpoints.
+    /// Starts watching pods, EndpointSlices and nodes.
     pub(crate) fn start(connection: &Connection, namespace: &str, choice: ReachChoice) -> Self {
         let way = match choice {
             ReachChoice::Auto => OnceCell::new(),
@@ -87,12 +84,12 @@ impl Reach {
         }
     }
 
-    /// The way, when it is known.
+    /// Returns how pods are reached, or `None` until the first connection has detected it.
     pub(crate) fn way(&self) -> Option<Way> {
         self.way.get().copied()
     }
 
-    /// Addresses of the pods that have one, by UID, in order of names.
+    /// Returns the UID and IP of each pod that has an IP, sorted by pod name.
     pub(crate) fn addresses(&self) -> Vec<(String, IpAddr)> {
         let mut pods = self.pods.state();
         pods.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
@@ -100,7 +97,7 @@ impl Reach {
         pods.iter().filter_map(|pod| Some((pod.metadata.uid.clone()?, address(pod)?))).collect()
     }
 
-    /// Names of the nodes.
+    /// Returns the sorted node names.
     pub(crate) fn nodes(&self) -> Vec<String> {
         let nodes = self.nodes.state();
         let mut names: Vec<String> =
@@ -109,7 +106,7 @@ impl Reach {
         names
     }
 
-    /// The first node of the control plane, where the cluster shows it as a node.
+    /// Returns the name of the first control plane node, if the cluster lists one.
     pub(crate) fn control_plane(&self) -> Option<String> {
         const ROLE: &str = "node-role.kubernetes.io/control-plane";
         let nodes = self.nodes.state();
@@ -121,7 +118,7 @@ impl Reach {
         names.min()
     }
 
-    /// Connects to etcd at `host:port`, where host is a pod's address or the name of a Service.
+    /// Connects to etcd at `host:port`, where `host` is a pod IP or a Service name.
     pub(crate) async fn dial(
         &self,
         host: &str,
@@ -132,7 +129,7 @@ impl Reach {
         Client::from_channel(Channel::Tonic(channel), None).await
     }
 
-    /// Opens a channel to `host:port`; a Service is tried endpoint by endpoint.
+    /// Opens a gRPC channel to `host:port`. For a Service, tries each ready endpoint in turn.
     pub(crate) async fn open(
         &self,
         host: &str,
@@ -184,13 +181,13 @@ impl Reach {
             live && status.and_then(|it| it.pod_ip.as_ref()) == Some(&address)
         };
         let pod = self.pods.find(holds);
-        let pod = pod.ok_or_else(|| format!("no running pod has the address {address}"))?;
+        let pod = pod.ok_or_else(|| format!("no running pod has the IP {address}"))?;
         let name = pod.metadata.name.as_deref().unwrap_or_default();
         let uid = pod.metadata.uid.as_deref().unwrap_or_default();
         self.forwarder.way_to(name, uid, to.port()).await
     }
 
-    /// The ready endpoints of a Service, beginning with another one each time.
+    /// Returns the ready endpoints of a Service, rotated by one on each call.
     fn endpoints(&self, service: &str) -> Vec<SocketAddr> {
         let slices = self.slices.state();
         let mut all: Vec<SocketAddr> = slices
@@ -212,7 +209,7 @@ impl Reach {
     }
 }
 
-/// Addresses of the endpoints that take connections; etcd's clients want the slice's one port.
+/// Returns the addresses of the slice's ready endpoints, with its first port.
 fn ready(slice: &EndpointSlice) -> Vec<SocketAddr> {
     let port = slice.ports.iter().flatten().find_map(|port| port.port);
     let Some(port) = port.and_then(|port| u16::try_from(port).ok()) else {
@@ -228,8 +225,8 @@ fn ready(slice: &EndpointSlice) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// Whether a pod can be reached by its address: its kernel refuses the connection, or etcd answers.
-/// That somebody takes the connection is not enough: in some networks a gateway takes them all.
+/// Detects whether a pod IP is directly reachable: either the connection is refused, or etcd responds. An accepted
+/// connection is not enough, because in some networks a gateway accepts all of them.
 async fn tell_way(pod: SocketAddr) -> Way {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
         Ok(Ok(_)) if speaks_etcd(pod).await || has_metrics(pod).await => Way::Direct,
@@ -238,7 +235,7 @@ async fn tell_way(pod: SocketAddr) -> Way {
     }
 }
 
-/// One that serves clients over TLS has its metrics without it.
+/// Whether the pod serves `/metrics`. This identifies members with client TLS, whose metrics port is plain HTTP.
 async fn has_metrics(pod: SocketAddr) -> bool {
     let page = TcpDial.page(&pod.ip().to_string(), METRICS_PORT, "/metrics");
     page.await.is_ok()

@@ -1,9 +1,7 @@
-//! What the status says, five times a second, whatever else goes on.
+//! Polls the EtcdCluster and its pods five times a second in a background task, and checks each sample against
+//! [`ReadyIsTrue`].
 //!
-//! Owns: reading resource and pods in a task of its own, judging the pairs by the rule
-//! [`ReadyIsTrue`], and how long the status claimed too much.
-//! Always holds: a time in which nobody could read the status is no time in which it was false.
-//! Deliberately does not know: what members say; the runner asks them, at its own pace.
+//! Invariant: time in which the status could not be read does not count as time in which it was wrong.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,26 +16,25 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::{adapter::Adapter, kubectl, world::WorldFailed};
 
-/// Time between two samples.
 const EVERY: Duration = Duration::from_millis(200);
 
-/// An answer that comes later tells of another moment.
+/// The timeout for one sample. With slower responses, the status and the pods would describe different points in time.
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// Reads the status of one cluster until it is dropped.
+/// Polls and checks the status of one cluster until it is dropped.
 pub(crate) struct Sampler {
     found: Arc<Mutex<Found>>,
     task: tokio::task::JoinHandle<()>,
 }
 
-/// What the samples showed.
+/// The accumulated results of status sampling.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Found {
-    /// Samples that were judged.
+    /// The number of samples that were checked.
     pub(crate) samples: u64,
-    /// Samples for which there was no answer.
+    /// The number of samples that failed or timed out.
     pub(crate) unanswered: u64,
-    /// Longest time for which READY was above the pods that run.
+    /// The longest time for which `status.readyReplicas` exceeded the number of running pods.
     pub(crate) longest_false: Duration,
     pub(crate) violations: Vec<Violation>,
 }
@@ -66,7 +63,7 @@ impl Sampler {
         Self { found, task: tokio::spawn(sampling) }
     }
 
-    /// What was found so far.
+    /// Returns the results so far.
     pub(crate) fn found(&self) -> Found {
         self.found.lock().clone()
     }
@@ -123,7 +120,7 @@ impl Judge {
         found.samples += 1;
         let evidence = self.rule.judge(look);
         found.longest_false = found.longest_false.max(self.rule.longest());
-        // One claim is one violation, however often it is seen.
+        // Report a continuous violation only once.
         if let Some(evidence) = evidence.clone().filter(|_| !self.violated) {
             found.violations.push(Violation { invariant: self.rule.name(), at: look.at, evidence });
         }

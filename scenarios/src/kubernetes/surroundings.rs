@@ -1,8 +1,6 @@
-//! Whether a real cluster has the surroundings that a scenario states.
+//! Checks that a real cluster has the setup that a scenario requires, by inspecting its Nodes and default StorageClass.
 //!
-//! Owns: how each of them is recognised in Nodes and in the default StorageClass.
-//! Always holds: what the cluster does not have is refused by name; nothing is made here.
-//! Deliberately does not know: what the scenario does with it.
+//! A missing requirement is reported by name; nothing is created.
 
 use std::collections::BTreeSet;
 
@@ -19,20 +17,21 @@ use crate::{
     world::{CannotBegin, WorldFailed},
 };
 
-/// Provisioners of volumes on the disks of nodes.
+/// Provisioners of node-local volumes.
 const ON_DISKS: [&str; 3] = ["rancher.io/local-path", "topolvm.io", "local.csi.openebs.io"];
-/// Provisioners of volumes that belong to a zone.
+/// Provisioners of zonal volumes.
 const IN_ZONES: [&str; 3] = ["ebs.csi.aws.com", "pd.csi.storage.gke.io", "disk.csi.azure.com"];
 
 const ROLE: &str = "node-role.kubernetes.io/control-plane";
 const ZONE: &str = "topology.kubernetes.io/zone";
 const DEFAULT: &str = "storageclass.kubernetes.io/is-default-class";
 
-/// Refuses a scenario whose surroundings this cluster does not have.
+/// Fails if the cluster lacks the setup that the scenario requires.
 pub(crate) async fn check(kube: &Client, wanted: &Surroundings) -> Result<(), CannotBegin> {
     if let Some(what) = installed(wanted.installed).first() {
         return Err(CannotBegin(format!(
-            "the world `kube` cannot do this: {what}: what others have installed stays as it is"
+            "the world `kube` cannot do this: {what}: add-ons are never installed in a real \
+             cluster; use the world `sim`"
         )));
     }
     if let Some(setting) = wanted.environment.settings().next() {
@@ -54,12 +53,13 @@ pub(crate) async fn check(kube: &Client, wanted: &Surroundings) -> Result<(), Ca
     match missing(places, &nodes.items, &classes.items) {
         None => Ok(()),
         Some(what) => Err(CannotBegin(format!(
-            "the world `kube` cannot do this: {what}: this cluster has no such thing"
+            "the world `kube` cannot do this: {what}: this cluster does not provide it; use \
+             another cluster or the world `sim`"
         ))),
     }
 }
 
-/// The words of what the cluster does not have.
+/// Returns the scenario text of the first requirement that the cluster does not meet.
 fn missing(places: Places, nodes: &[Node], classes: &[StorageClass]) -> Option<&'static str> {
     if places.control_plane && !nodes.iter().any(takes_no_pods) {
         return Some(CONTROL_PLANE);

@@ -1,4 +1,5 @@
-//! The commands that an EtcdCluster's conditions recommend, and a user who runs them.
+//! Extracts the kubectl commands (*advice*) that an EtcdCluster's conditions recommend, and simulates a user who runs
+//! them.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -7,7 +8,7 @@ use operator::identity::MAINTENANCE_ANNOTATION;
 
 use crate::inputs::placeholder;
 
-/// The user does not run the same advice again sooner than this.
+/// The minimum time before the simulated user runs the same recommended command again.
 const REPEAT_DELAY: Duration = Duration::from_secs(90);
 
 /// The commands that one condition recommends.
@@ -15,13 +16,14 @@ const REPEAT_DELAY: Duration = Duration::from_secs(90);
 pub(crate) enum Advice {
     /// `kubectl annotate`. The value may contain placeholders.
     Annotate { key: String, value: String },
-    /// One or more `kubectl delete KIND NAME`.
+    /// One or more `kubectl delete KIND NAME` commands, as `(kind, name)` pairs.
     Delete(Vec<(String, String)>),
 }
 
-/// The advice in a cluster's conditions. Where a message offers several annotations, the first one is its recommendation.
+/// Returns the commands that a cluster's conditions recommend. If a message offers several annotations, only the first
+/// is used.
 pub(crate) fn in_conditions(resource: &Resource) -> impl Iterator<Item = Advice> {
-    // A message may quote what the user has written, which is no advice.
+    // A message may quote the user's own annotation, which is not a recommendation.
     let is_quoted = |command: &&str| resource.annotations.values().any(|it| it.contains(command));
     resource.conditions.iter().filter_map(move |condition| {
         let mut commands =
@@ -33,20 +35,20 @@ pub(crate) fn in_conditions(resource: &Resource) -> impl Iterator<Item = Advice>
     })
 }
 
-/// Whether a condition recommends restoring this member's database file from the claim of this pod.
+/// Whether a condition recommends restoring this member's database file from this pod's PVC.
 pub(crate) fn names_database(resource: &Resource, pod: &str, member: u64) -> bool {
     let source = format!("-{pod}}}}}, file: {member:016x}/member/snap/db}}");
     resource.conditions.iter().any(|it| it.message.contains(&source))
 }
 
-/// Whether a condition has this text, which names a step that the simulated user cannot take.
+/// Whether a condition message contains `step`, a manual step that the simulated user cannot perform.
 pub(crate) fn names_step(resource: &Resource, step: &str) -> bool {
     resource.conditions.iter().any(|it| it.message.contains(step))
 }
 
 fn annotation(command: &str) -> Option<Advice> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
-    // The shell fills in the time, and the user the name of the newest backup.
+    // Placeholders stand for the time that the shell would insert and the backup name that the user would.
     let value =
         value.replace("$(date -u +%FT%TZ)", "${time}").replace("BACKUP", placeholder::BACKUP);
     Some(Advice::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
@@ -57,22 +59,22 @@ fn deletion(command: &str) -> Option<(String, String)> {
     Some((words.next()?.to_owned(), words.next()?.to_owned()))
 }
 
-/// How the user reacts to advice.
+/// How the simulated user reacts to commands that the status recommends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
-    /// Time between reading the advice and running it, whether it still applies by then or not.
+    /// The delay between reading a recommended command and running it, even if it no longer applies by then.
     pub(crate) delay: Duration,
     pub(crate) approves_maintenance: bool,
 }
 
-/// A user who watches the conditions.
+/// A simulated user who watches the cluster's conditions and runs the commands that they recommend.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
-    /// `None` while the user ignores advice.
+    /// How the user reacts to recommended commands; `None` if the user ignores them.
     policy: Option<Policy>,
-    /// Advice that the user has read, and when.
+    /// The recommended command that the user has read but not yet run, and when it was read.
     pending: Option<(Advice, Duration)>,
-    /// When each advice was run last.
+    /// When each recommended command was last run.
     done: BTreeMap<Advice, Duration>,
     repeats_last: bool,
 }
@@ -82,12 +84,12 @@ impl Reader {
         self.policy = policy;
     }
 
-    /// Has the user run the last advised command once more.
+    /// Makes the user run the most recent recommended command again.
     pub(crate) fn repeat_last(&mut self) {
         self.repeats_last = true;
     }
 
-    /// The advice that the user runs at this moment, if any.
+    /// Returns the recommended command that the user runs at `now`, if any, and records it as run.
     pub(crate) fn due(&mut self, resource: &Resource, now: Duration) -> Option<Advice> {
         if std::mem::take(&mut self.repeats_last) {
             return self.done.iter().max_by_key(|(_, at)| **at).map(|(advice, _)| advice.clone());

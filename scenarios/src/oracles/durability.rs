@@ -1,8 +1,8 @@
 //! Decides whether a loss of acknowledged writes was allowed.
 //!
-//! A loss needs an open request of the user, such as a restore or the approval of a quorum recovery. A request that the
-//! operator has rejected does not count. A request may also have a floor: a revision up to which a surviving volume or the
-//! backup store had every write, and which the result must therefore reach.
+//! A loss is allowed only by an open user request, such as a restore or the approval of a quorum recovery, that the
+//! operator has not rejected. A request may have a *floor*: a revision up to which a surviving volume or the backup
+//! store had every write, and which the result must therefore reach.
 
 use std::time::Duration;
 
@@ -14,17 +14,18 @@ use super::ledger::Loss;
 const UNREQUESTED: &str = "acknowledged writes are lost only at the user's request";
 const REJECTED: &str = "a rejected request never takes effect later";
 
-/// How long a request has to look rejected, with no fault active, before it counts as rejected. The operator may still be
-/// finishing a check or a retry before that.
+/// How long a request must appear rejected, with no fault active, before it counts as rejected. Until then the operator
+/// may still be finishing a check or a retry.
 const REJECTED_AFTER: Duration = Duration::from_secs(20);
 
-/// Which data a cluster serves. Each restore, quorum recovery and new cluster changes it.
+/// Identifies the data history that a cluster serves. Each restore, quorum recovery and new cluster starts a new
+/// lineage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Lineage {
     pub(crate) uid: String,
     pub(crate) cluster_id: String,
     pub(crate) recoveries: u64,
-    /// When it replaced an earlier lineage of the same EtcdCluster; `None` for the first one.
+    /// When this lineage replaced an earlier one of the same EtcdCluster; `None` for the first one.
     pub(crate) since: Option<Timestamp>,
 }
 
@@ -40,7 +41,8 @@ pub(crate) enum Kind {
     ReuseVolumes,
 }
 
-/// The rule that a result below the floor of its request breaks.
+/// The invariant that is violated when a recovery or restore loses writes that a surviving volume or the backup store
+/// had.
 pub(crate) const KEEPS_REACHABLE_WRITES: &str =
     "a recovery or restore keeps the writes that it can reach";
 
@@ -55,18 +57,18 @@ impl Kind {
     }
 }
 
-/// A revision that the result of a request must reach.
+/// The minimum revision that a recovery or restore must preserve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Floor {
     pub(crate) revision: i64,
-    /// Why, as the start of a sentence that ends with the revision.
+    /// The reason for the minimum, worded as the start of a sentence that ends with the revision.
     pub(crate) because: &'static str,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     kind: Kind,
-    /// The annotation's value, or a description.
+    /// The value of the requesting annotation, or a description if there is no annotation.
     value: String,
     floor: Option<Floor>,
     made_in: Lineage,
@@ -74,7 +76,7 @@ pub(crate) struct Request {
     rejected_at: Option<Duration>,
     /// Whether the annotation no longer has this value.
     is_withdrawn: bool,
-    /// When the status first showed its result.
+    /// When the status first showed that the request had taken effect.
     done_at: Option<Duration>,
 }
 
@@ -105,7 +107,7 @@ impl Request {
     fn looks_rejected(&self, seen: &Seen<'_>) -> bool {
         seen.is_undisturbed
             && match self.kind {
-                // An approval is for one outage, and there is none.
+                // An approval applies to one outage, and the cluster is available.
                 Kind::QuorumRecovery => true,
                 Kind::Restore => seen.rejects_restore || self.is_withdrawn,
                 Kind::NewCluster | Kind::ReuseVolumes => false,
@@ -121,23 +123,23 @@ impl Request {
     }
 }
 
-/// The state of the open requests in one observation.
+/// The parts of one cluster observation that decide whether a request is done or rejected.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seen<'a> {
     pub(crate) at: Duration,
-    /// `None` while no cluster ID is in the status.
+    /// The cluster's current data history; `None` while the status has no cluster ID.
     pub(crate) lineage: Option<&'a Lineage>,
-    /// The cluster is available and not paused, and no fault is active.
+    /// Whether the cluster is available and not paused, and no fault is active.
     pub(crate) is_undisturbed: bool,
     /// The value of the `restore` annotation.
     pub(crate) restore: Option<&'a String>,
     /// Whether the `Degraded` condition says that the restore cannot start.
     pub(crate) rejects_restore: bool,
-    /// When the last acknowledged write of the ledger was sent.
+    /// When the ledger client sent its last acknowledged write.
     pub(crate) last_write: Option<Duration>,
 }
 
-/// The requests that may still cause a loss.
+/// The user requests, such as restores and quorum recoveries, that may still discard acknowledged writes.
 #[derive(Debug, Default)]
 pub(crate) struct Requests(Vec<Request>);
 
@@ -159,12 +161,14 @@ impl Requests {
         self.0.iter().any(|it| it.kind == Kind::Restore && it.done_at.is_none() && it.is_open())
     }
 
-    /// A fault has destroyed data, so the copies that the floors rely on may be gone.
+    /// Clears the minimum revision of every request. Called when a fault destroys data, since the surviving copies may
+    /// be gone.
     pub(crate) fn drop_floors(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or done. A request stays open until the ledger has seen its result.
+    /// Marks requests as rejected or done. A done request is removed once a later write is acknowledged, so the ledger
+    /// has seen its effect.
     pub(crate) fn observe(&mut self, seen: &Seen<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);
@@ -182,7 +186,7 @@ impl Requests {
         self.0.retain(|it| it.done_at.is_none() || seen.last_write <= it.done_at);
     }
 
-    /// The violation, unless an open request allows the loss.
+    /// Returns a violation unless an open request allows this loss of writes.
     pub(crate) fn judge(&self, loss: &Loss) -> Option<Violation> {
         let mut accepted = self.0.iter().filter(|it| it.rejected_at.is_none());
         if accepted.clone().any(|it| it.allows(loss)) {

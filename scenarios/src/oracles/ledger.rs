@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-/// The number of a write, which is also the value that it writes.
+/// The sequence number of a write, which is also the value that it writes.
 pub(crate) type WriteId = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,14 +20,14 @@ pub(crate) struct Acknowledged {
 struct Write {
     parent: Option<WriteId>,
     sent: Duration,
-    /// `None` while the outcome is unknown.
+    /// The etcd revision of the write; `None` while its outcome is unknown.
     revision: Option<i64>,
 }
 
-/// The cluster went back to a state without some acknowledged writes.
+/// A rollback of the cluster to a state that lacks some acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Loss {
-    /// When the client noticed.
+    /// When the client detected the loss.
     pub(crate) at: Duration,
     pub(crate) count: usize,
     pub(crate) oldest: Acknowledged,
@@ -37,7 +37,7 @@ pub(crate) struct Loss {
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     writes: Vec<Write>,
-    /// The key's value as the client saw it last.
+    /// The write whose value the client last saw in the key.
     head: Option<WriteId>,
     last_acknowledged: Option<Acknowledged>,
     losses: Vec<Loss>,
@@ -56,7 +56,8 @@ impl Ledger {
         self.last_acknowledged = self.acknowledged(id);
     }
 
-    /// Records that the comparison failed, because the key has the value `found`.
+    /// Records a failed compare-and-swap that found the value `found`, and any acknowledged writes that this shows to
+    /// be lost.
     pub(crate) fn mismatch(&mut self, found: Option<WriteId>, now: Duration) {
         let found = found.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.branch(found).collect();
@@ -72,12 +73,12 @@ impl Ledger {
         self.last_acknowledged
     }
 
-    /// The losses since the last call.
+    /// Returns the losses detected since the last call.
     pub(crate) fn take_losses(&mut self) -> Vec<Loss> {
         std::mem::take(&mut self.losses)
     }
 
-    /// A write and its ancestors, newest first.
+    /// Returns a write and its ancestors, newest first.
     fn branch(&self, from: Option<WriteId>) -> impl Iterator<Item = WriteId> {
         std::iter::successors(from, |id| self.writes[*id].parent)
     }

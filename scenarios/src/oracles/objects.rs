@@ -1,18 +1,19 @@
-//! Compares the Kubernetes objects of two clusters, apart from what identifies each cluster.
+//! Compares the Kubernetes objects of two clusters, ignoring names, UIDs and other identifiers.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-/// The settings of a cluster's objects, by `Kind/name` and JSON path.
+/// The flattened field values of a cluster's Kubernetes objects, keyed by `Kind/name` and JSON path.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings(BTreeMap<String, String>);
 
-/// Labels and annotations that hold hashes, revisions or the operator's bookkeeping.
+/// Prefixes of labels and annotations that are ignored, because they hold hashes, revisions or the operator's
+/// bookkeeping.
 const BOOKKEEPING: [&str; 3] =
     ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
 
-/// Fields that Kubernetes assigns, or does not allow to change.
+/// Fields that are ignored, because Kubernetes assigns them or they are immutable.
 const ASSIGNED: [&str; 6] = [
     "clusterIP",
     "clusterIPs",
@@ -22,18 +23,18 @@ const ASSIGNED: [&str; 6] = [
     "volumeClaimTemplates",
 ];
 
-/// Lines of a member's configuration file that depend on its ID, or on how it joined.
+/// Prefixes of lines in a member's configuration file that depend on its ID or on how it joined.
 const MEMBER_IDENTITY: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
 
 impl Settings {
-    /// The settings of `objects`, which belong to the EtcdCluster with this name and UID.
+    /// Flattens `objects`, which belong to the EtcdCluster with this name and UID.
     pub(crate) fn of(objects: &[Value], name: &str, uid: &str) -> Self {
         let mut settings = BTreeMap::new();
         for object in objects {
             let metadata = &object["metadata"];
             let (kind, own_name) = (text(&object["kind"]), text(&metadata["name"]));
             let data = configuration(&object["data"]);
-            // The other ConfigMaps are lists of CAs, of which earlier ones stay after a rotation.
+            // The other ConfigMaps are CA bundles, and old ones remain after a rotation.
             if kind == "ConfigMap" && data == json!({}) {
                 continue;
             }
@@ -48,7 +49,7 @@ impl Settings {
         Self(settings.into_iter().map(|(path, it)| (anonymous(path), anonymous(it))).collect())
     }
 
-    /// The first setting that differs: its path, its value here and its value in `other`.
+    /// Returns the first differing field as `[path, value in self, value in other]`.
     pub(crate) fn difference<'a>(&'a self, other: &'a Self) -> Option<[&'a str; 3]> {
         let mut paths = self.0.keys().chain(other.0.keys());
         let path = paths.find(|path| self.0.get(*path) != other.0.get(*path))?;
@@ -61,7 +62,8 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// The members' configuration files, setting by setting. Other data, such as certificates, differs between any two clusters.
+/// Parses the members' configuration files in ConfigMap `data` into individual settings. Other data, such as
+/// certificates, is dropped because it always differs.
 fn configuration(data: &Value) -> Value {
     let files = data.as_object().into_iter().flatten().filter(|(name, _)| name.ends_with(".yaml"));
     let files = files.map(|(name, content)| {
@@ -97,7 +99,7 @@ fn flatten(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
     }
 }
 
-/// `text` without the cluster's name and UID, and without the hashes that some object names end in.
+/// Masks the cluster's name and UID in `text`, and the hash suffixes of object names.
 fn anonymous(text: &str, name: &str, uid: &str) -> String {
     const SHORTEST_HASH: usize = 8;
     let text = text.replace(uid, "UID").replace(name, "NAME");

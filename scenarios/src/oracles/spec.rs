@@ -1,4 +1,4 @@
-//! Holds the operator to the spec: it accepts a valid one, and it upgrades only when maintenance is allowed.
+//! Checks that the operator accepts every valid spec, and upgrades etcd only when maintenance is allowed.
 
 use std::time::Duration;
 
@@ -11,15 +11,15 @@ use crate::inputs::{TABLE, Validity};
 pub(crate) const VALID_SPEC_IS_ACCEPTED: &str = "a valid spec is never rejected";
 const WINDOW: &str = "an upgrade waits for the maintenance window";
 
-/// Condition reasons that reject a spec whatever the cluster's state.
+/// Condition reasons that reject a spec regardless of the cluster's state.
 const INVALID: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
-/// A rejection may be about an earlier spec until the operator has had this long to reconcile.
+/// The time that the operator has to reconcile a spec edit. Until then, a rejection may refer to the previous spec.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
 const REJECTED_FOR_STATE: [&str; 6] = [
-    // Of `CertificatesValid`, as when TLS is switched off while there are EtcdUsers.
+    // A reason of `CertificatesValid`, for example when TLS is disabled while EtcdUsers exist.
     "Refused",
     "UpgradePathRefused",
     "DowngradeRefused",
@@ -28,11 +28,11 @@ const REJECTED_FOR_STATE: [&str; 6] = [
     "StorageClassRefused",
 ];
 
-/// The reason and message with which a condition of this EtcdCluster rejects its current spec.
+/// Returns the reason and message of the condition that rejects this EtcdCluster's current spec, if there is one.
 pub(crate) fn rejection(cluster: &Value) -> Option<(&str, &str)> {
     let conditions = cluster["status"]["conditions"].as_array()?.iter();
     let current = conditions.filter(|it| {
-        // Before a cluster has started, its conditions name no generation.
+        // Conditions have no `observedGeneration` before the cluster has started.
         it.get("observedGeneration").is_none_or(|it| *it == cluster["metadata"]["generation"])
     });
     let mut said = current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
@@ -41,11 +41,12 @@ pub(crate) fn rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The generation that is rejected, and since when with no fault active. The time is `None` once it was checked.
+    /// The rejected generation, and since when it has been rejected with no fault active. The time is `None` once it
+    /// has been checked.
     rejected: Option<(i64, Option<Duration>)>,
     /// The UID of the cluster, and the version that all its members ran while maintenance was not allowed.
     frozen_version: Option<(String, String)>,
-    /// An older CRD has pruned fields, which the operator reports as `InvalidSpec`.
+    /// Whether an older CRD has pruned fields, which the operator reports as `InvalidSpec`.
     was_pruned: bool,
 }
 
@@ -58,7 +59,8 @@ impl SpecOracle {
         self.was_pruned
     }
 
-    /// Checks an observation and the EtcdCluster as JSON.
+    /// Returns a violation if the operator rejects a valid spec or upgrades without approval. `cluster` is the
+    /// EtcdCluster as JSON.
     pub(crate) fn judge(
         &mut self,
         look: &Observation,
@@ -80,7 +82,7 @@ impl SpecOracle {
         cluster: &Value,
         has_fault: bool,
     ) -> Option<String> {
-        // Until the Secret of `secretRef` exists, the operator rightly refuses to start the cluster.
+        // The operator correctly refuses to start the cluster until the Secret of `secretRef` exists.
         let awaits_secret =
             cluster["spec"]["tls"]["secretRef"].is_object() && cluster["status"]["tls"].is_null();
         let invalid = rejection(cluster)
@@ -114,7 +116,10 @@ impl SpecOracle {
         let (_, frozen) = self.frozen_version.as_ref().filter(|(uid, _)| *uid == resource.uid)?;
         let evidence = look.pods.iter().find_map(|pod| {
             let version = &pod.member.as_ref().filter(|it| it.version != *frozen)?.version;
-            Some(format!("{} went from etcd {frozen} to {version} without an approval", pod.name))
+            Some(format!(
+                "{} changed from etcd {frozen} to {version} without a maintenance approval",
+                pod.name
+            ))
         })?;
         self.frozen_version = None;
         Some(evidence)
@@ -128,7 +133,7 @@ mod tests {
 
     use super::*;
 
-    /// A settled cluster of one member that runs `runs`, while the spec says `wanted`.
+    /// Builds an observation of a stable one-member cluster that runs version `runs` while the spec says `wanted`.
     fn look(runs: &str, wanted: &str, awaits_approval: bool) -> Observation {
         let list =
             List { linearizable: true, members: vec![Listed { id: 1, ..Listed::default() }] };

@@ -1,4 +1,4 @@
-//! Which revisions a backup store holds, read from its documented layout without the operator's code.
+//! Determines which revisions a backup store holds, from its documented layout and without the operator's code.
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -6,16 +6,16 @@ use serde_json::Value;
 
 use super::durability::Lineage;
 
-/// The backups and log files that a store holds for one history of a cluster.
+/// The revisions that a backup store holds for one data history of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stored {
-    /// The highest revision that a complete snapshot and the log after it lead to without a gap.
+    /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
     pub(crate) restorable: i64,
     /// The highest revision in any manifest or log file. It exceeds `restorable` when an object is missing.
     pub(crate) highest: i64,
 }
 
-/// What `objects` hold of a lineage. `None` without a complete snapshot.
+/// Returns the revisions that `objects` hold for `lineage`, or `None` if there is no complete snapshot.
 pub(crate) fn stored(objects: &[(String, Bytes)], lineage: &Lineage) -> Option<Stored> {
     let history = &format!("{}-{}", lineage.cluster_id, lineage.recoveries);
     let mut log: Vec<(i64, i64)> =
@@ -36,7 +36,8 @@ pub(crate) fn stored(objects: &[(String, Bytes)], lineage: &Lineage) -> Option<S
     Some(Stored { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Earlier builds recorded the history only for clusters with continuous backup. Without it, the time of the backup decides.
+/// Whether a backup manifest belongs to `lineage`. Earlier builds recorded `history` only with continuous backup;
+/// without it, the cluster UID and backup time decide.
 fn is_of(manifest: &Value, lineage: &Lineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;
@@ -46,7 +47,7 @@ fn is_of(manifest: &Value, lineage: &Lineage, history: &str) -> bool {
         && time > lineage.since
 }
 
-/// The first and last revision of a file `.../log/HISTORY/FIRST-LAST-UNTIL...`.
+/// Parses the first and last revision from a path such as `.../log/HISTORY/FIRST-LAST-UNTIL...`.
 fn log_range(path: &str, history: &str) -> Option<(i64, i64)> {
     let (_, name) = path.rsplit_once(&format!("/log/{history}/"))?;
     let mut numbers = name.split('-').map(str::parse);

@@ -1,4 +1,4 @@
-//! The plans that the operator logs in its `planned` events, and the writes that they explain.
+//! Captures the operator's `planned` log events, and maps API calls to the plans that caused them.
 
 use std::{cell::RefCell, collections::VecDeque, fmt};
 
@@ -12,10 +12,10 @@ thread_local! {
         const { RefCell::new(Logged { previous: None, pending: VecDeque::new() }) };
 }
 
-/// Bounds the memory of a thread that runs an operator and never takes its plans.
+/// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
 const MAX_PENDING: usize = 4096;
 
-/// The calls that carry out each action, named as in [`Calls`](crate::world::Calls).
+/// The Kubernetes and etcd calls that each planner action makes, named as in [`Calls`](crate::world::Calls).
 const CALLS_OF_ACTIONS: [(&str, &[&str]); 18] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),
@@ -42,7 +42,7 @@ struct Logged {
     pending: VecDeque<Planned>,
 }
 
-/// The fields of one `planned` event.
+/// One plan as the operator logged it: the planner rule, and its action or waiting reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Planned {
     /// The name of the EtcdCluster.
@@ -52,7 +52,7 @@ pub struct Planned {
     pub waiting: Option<String>,
 }
 
-/// The plans of the interval between two observations.
+/// The plans that the operator logged between two observations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plans {
     /// The last plan before the interval, which the operator may still have been carrying out.
@@ -62,7 +62,8 @@ pub struct Plans {
 }
 
 impl Plans {
-    /// The plans whose action makes this call, oldest first.
+    /// Returns the new plans whose action makes `call`, oldest first. Falls back to the previous plan if there are
+    /// none.
     #[must_use]
     pub fn that_make(&self, call: &str) -> Vec<&Planned> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes(call)).collect();
@@ -72,7 +73,7 @@ impl Plans {
         self.previous.iter().filter(|plan| plan.makes(call)).collect()
     }
 
-    /// The plans that the operator followed during the interval.
+    /// Returns the plans that were in effect during the interval: the new ones, or else the previous one.
     #[must_use]
     pub fn in_effect(&self) -> &[Planned] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
@@ -99,7 +100,7 @@ pub fn take_plans() -> Plans {
     })
 }
 
-/// Recognizes the `planned` event by its fields.
+/// Whether this is the `planned` log event, judging by its fields.
 pub(super) fn is_planned(metadata: &Metadata<'_>) -> bool {
     ["rule", "action", "waiting"].iter().all(|name| metadata.fields().field(name).is_some())
 }
@@ -132,13 +133,13 @@ impl Visit for Planned {
 
 #[cfg(test)]
 impl Planned {
-    /// A plan for the cluster `demo` that takes an action.
+    /// Builds a test plan with an action, for the cluster `demo`.
     pub(crate) fn acting(rule: &str, action: &str) -> Self {
         let (rule, action) = (Some(rule.to_owned()), Some(action.to_owned()));
         Self { cluster: "demo".to_owned(), rule, action, waiting: None }
     }
 
-    /// A plan for the cluster `demo` that waits.
+    /// Builds a test plan with a waiting reason, for the cluster `demo`.
     pub(crate) fn waiting(rule: &str, reason: &str) -> Self {
         Self { action: None, waiting: Some(reason.to_owned()), ..Self::acting(rule, "") }
     }

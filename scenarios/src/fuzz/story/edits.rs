@@ -1,7 +1,6 @@
-//! What a user of a made-up story wants of the cluster.
+//! Generates spec edits: scaling, memory limits, volume expansion, upgrades and a missing image.
 //!
-//! Owns: another size, and other values of the spec.
-//! Always holds: the story knows what is wanted now; a mistake is taken back before it is over.
+//! Invariants: the generator's desired state reflects every edit, and a bad edit is reverted in the same step.
 
 use rand::{Rng, seq::IndexedRandom};
 
@@ -17,7 +16,7 @@ impl Story {
         edits.extend(wait(self.random.random_range(1..=8) * 500));
     }
 
-    /// Something of the spec besides its size. A mistake is taken back before it is over.
+    /// Appends a random spec edit other than scaling. An edit to a missing image is followed by its correction.
     pub(super) fn edit(&mut self, edits: &mut Vec<Instruction>) {
         match self.random.random_range(0..4) {
             0 => {
@@ -42,7 +41,7 @@ impl Story {
         !self.upgrades.is_empty() && self.runs_version && self.size() > 0
     }
 
-    /// To the next version, or now and then to the one before.
+    /// Appends a change to the next newer etcd version or, occasionally, to the previous one.
     pub(super) fn upgrade(&mut self, edits: &mut Vec<Instruction>) {
         let version = self.told.version;
         let newer = self.upgrades.iter().find(|it| **it > version);

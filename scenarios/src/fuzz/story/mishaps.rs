@@ -1,7 +1,6 @@
-//! Mishaps of a made-up story, each with nothing else wrong.
+//! Generates disaster steps: user errors, cluster deletion, restores, permanent quorum loss and a full database.
 //!
-//! Owns: errors of people, and a quorum that is lost for good.
-//! Always holds: what is expected afterwards is what the user has asked for last.
+//! Invariant: the expectations after each disaster match the user's latest request.
 
 use std::time::Duration;
 
@@ -28,27 +27,29 @@ use crate::{
     },
 };
 
-/// Milliseconds until a follower is there again that has failed a few times: the kubelet lets it wait for up to five minutes.
+/// Milliseconds allowed for a restore target to be archived. The kubelet's crash back-off can delay the log archiver
+/// pod by up to five minutes.
 const STORED: u64 = 900_000;
 
-/// Milliseconds until deleted pods have ended. One that still ran would make a majority with a survivor, and a word that
-/// was given for the loss would be used up.
+/// Milliseconds to wait for deleted pods to terminate. A pod that still ran would form a quorum with a survivor, which
+/// would consume the recovery approval.
 const HAVE_ENDED: u64 = 40_000;
 
-/// How often the second accident follows the first.
+/// The probability that a restore step is repeated right away.
 const AGAIN: f64 = 0.5;
 
-/// How often a member falls behind while the cluster is backed up, or followed.
+/// The probability that a member is partitioned, and so lags, during a backup or log archiving.
 const BEHIND: f64 = 0.7;
 
-/// How often EtcdBackups come back without their status.
+/// The probability that the EtcdBackups are recreated without their status.
 const COPIED: f64 = 0.2;
 
-/// How often there is no room for the pod that makes a backup.
+/// The probability that a ResourceQuota temporarily blocks the backup pod.
 const FITS: f64 = 0.2;
 
 impl Story {
-    /// Somebody deletes all claims under living pods, applies the manifest of the first day, or one with a mistake.
+    /// Generates a step with a user error. If `claims` is true, the user deletes all PVCs of running pods. Otherwise
+    /// the user applies an invalid manifest or the original one.
     pub(in crate::fuzz) fn err(&mut self, claims: bool) -> Step {
         let (version, volume) = (self.told.version, self.told.volume);
         let mut instructions = Vec::new();
@@ -61,7 +62,7 @@ impl Story {
         } else {
             self.act(&mut instructions, REAPPLY.once());
             instructions.extend(wait(5_000));
-            // What has come true cannot be taken back, so it is asked for again.
+            // Upgrades and volume expansions cannot be undone, so the user requests them again.
             if self.told.version != version {
                 self.act(&mut instructions, UPGRADE.with([Value::Version(version)]));
             }
@@ -74,8 +75,8 @@ impl Story {
         Step { title: "somebody errs".to_owned(), instructions }
     }
 
-    /// The cluster is backed up and deleted with all that it had, and begins again with its backup, while things
-    /// go wrong around it.
+    /// Generates a step that backs up the cluster, deletes it with its volumes, and recreates it from the backup under
+    /// faults.
     pub(in crate::fuzz) fn lose_everything(&mut self) -> Step {
         let mut instructions = self.back_up();
         self.act(&mut instructions, DELETE.once());
@@ -85,7 +86,7 @@ impl Story {
         self.settle(&mut instructions, true);
         instructions.push(Instruction::Expect(Expectation::BackupReadable));
         if self.random.random_bool(AGAIN) {
-            // What the first accident has left in git is there for the second.
+            // Reapplies the manifest of the first restore, as GitOps would.
             self.act(&mut instructions, DELETE.once());
             instructions.extend(expect(|within| Expectation::NothingLeft { within }));
             self.act(&mut instructions, CREATE_AGAIN.once());
@@ -95,7 +96,8 @@ impl Story {
         Step { title: "everything is lost".to_owned(), instructions }
     }
 
-    /// The cluster is deleted, and made again while things go wrong. Its volumes have all that it had, so it waits.
+    /// Generates a step that deletes the cluster and recreates it under faults. The new cluster must wait, because the
+    /// retained PVCs still hold data.
     pub(in crate::fuzz) fn come_again(&mut self) -> Step {
         let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
         self.act(&mut instructions, DELETE.once());
@@ -104,13 +106,13 @@ impl Story {
         self.act(&mut instructions, CREATE.once());
         self.pause(&mut instructions);
         heal(&mut instructions);
-        // It has to say so still, and not only at first.
+        // The status must keep reporting this, not only at first.
         instructions.extend(wait(20_000));
         instructions.extend(named("EarlierClusterKept"));
         Step { title: "beside its volumes".to_owned(), instructions }
     }
 
-    /// Somebody has spoilt the data, and the cluster goes back to its backup while things go wrong around it.
+    /// Generates a step that backs up the cluster and restores it in place under faults.
     pub(in crate::fuzz) fn go_back(&mut self) -> Step {
         let mut instructions = self.back_up();
         if self.random.random_bool(COPIED) {
@@ -130,7 +132,7 @@ impl Story {
         Step { title: "back to an earlier state".to_owned(), instructions }
     }
 
-    /// Somebody has deleted everything, and the cluster goes back to a moment before, while things go wrong.
+    /// Generates a step that deletes all keys and then performs a point-in-time recovery under faults.
     pub(in crate::fuzz) fn go_back_to_a_moment(&mut self) -> Step {
         let mut instructions = Vec::new();
         self.store_writes(&mut instructions);
@@ -152,7 +154,8 @@ impl Story {
         Step { title: "back to a moment".to_owned(), instructions }
     }
 
-    /// The store has writes of which no survivor has heard, and etcd gives their revisions to others.
+    /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. The backup store holds writes
+    /// that the survivor never received, and etcd reuses their revisions.
     pub(in crate::fuzz) fn go_back_after_a_recovery(&mut self) -> Vec<Step> {
         if !self.may_restore() {
             return vec![self.lose_quorum(), self.end()];
@@ -176,12 +179,13 @@ impl Story {
     fn store_writes(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.told.moment, Span::from_millis(10_000)) {
             self.act(instructions, STORE_WRITES.with([Value::Span(span)]));
-            // No moment before the first full backup can be had back.
+            // Only points in time after the first full backup can be restored.
             instructions.extend(named("Continuous"));
         }
     }
 
-    /// Mostly, where the others can do without it, a member does not hear of what is written next.
+    /// Usually partitions one member so that it misses the next writes. Returns nothing for clusters of fewer than
+    /// three members.
     fn fall_behind(&mut self) -> Vec<Instruction> {
         if self.size() < 3 || !self.random.random_bool(BEHIND) {
             return Vec::new();
@@ -189,12 +193,12 @@ impl Story {
         self.until_healed("cut off", 2).into_iter().chain(wait(3_000)).collect()
     }
 
-    /// A backup that is complete, whatever went wrong meanwhile.
+    /// Returns instructions that take a backup under faults and expect it to complete.
     fn back_up(&mut self) -> Vec<Instruction> {
-        // Without room, the backup would be made only when nobody is behind any more.
+        // With a pod quota, the backup would start only after the lagging member has caught up.
         let fits = self.random.random_bool(FITS);
         let mut instructions = if fits { Vec::new() } else { self.fall_behind() };
-        // They come after the user has read what the backup is to have, which takes a majority.
+        // The faults are delayed until the user has read the expected backup contents, which needs a quorum.
         instructions.extend(self.strikes(2, Duration::from_secs(10), true, false));
         if fits {
             self.act(&mut instructions, FIT_PODS.once());
@@ -209,7 +213,8 @@ impl Story {
         instructions
     }
 
-    /// A majority is gone with its volumes, and the user follows the advice.
+    /// Generates a step that destroys a majority of members with their volumes, then approves the recovery that the
+    /// status suggests.
     fn lose_quorum(&mut self) -> Step {
         let mut instructions = self.lose_majority();
         self.recover(&mut instructions);
@@ -231,7 +236,8 @@ impl Story {
         self.settle(instructions, false);
     }
 
-    /// The database reaches its quota. Clients empty it, or the user gives it more room, and then things go wrong.
+    /// Generates a step that fills the database to its quota, frees space by deleting keys or expanding volumes, and
+    /// then injects faults.
     pub(in crate::fuzz) fn fill_up(&mut self) -> Step {
         let quota = (self.told.volume * 1024 - 512) / 2;
         let mut instructions = vec![FILL.with([Value::Number(quota)])];
@@ -242,7 +248,7 @@ impl Story {
         } else {
             instructions.push(EMPTY.once());
         }
-        // What a client was not answered it would ask again.
+        // Lets the request finish before faults start; a real client would retry it.
         instructions.extend(wait(1_000));
         instructions.extend(self.strikes(2, Duration::from_secs(15), true, false));
         self.settle(&mut instructions, true);
@@ -253,12 +259,12 @@ impl Story {
     }
 }
 
-/// With the time that anything may take.
+/// Builds an expectation with the standard convergence timeout.
 pub(super) fn expect(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
     Span::from_millis(CONVERGES).map(make).map(Instruction::Expect)
 }
 
-/// The status comes to have this in a reason or a message.
+/// Builds an expectation that `text` appears in a reason or message of the cluster's status.
 pub(super) fn named(text: &str) -> Option<Instruction> {
     expect(|within| Expectation::StatusNames { text: text.to_owned(), within })
 }

@@ -1,9 +1,7 @@
-//! A story that is made up as it goes.
+//! Generates scenario steps one at a time: create the cluster, change it under faults, heal, and expect convergence.
 //!
-//! Owns: its steps: create, change while things go wrong, heal, converge, stay, end.
-//! Always holds: each step goes on from where the one before it has left the cluster, and is fair (see
-//! [`fair`](super::fair)).
-//! Deliberately does not know: how faults are drawn; that is the swarm's.
+//! Invariants: each step continues from the state that the previous one left, and a correct operator passes it (see
+//! [`fairness`](super::fairness)).
 
 mod edits;
 mod mishaps;
@@ -35,56 +33,56 @@ use crate::{
     },
 };
 
-/// Time for everything to be as wanted once nothing is wrong any more.
+/// Milliseconds allowed for the cluster to reach its desired state after all faults are healed.
 pub(super) const CONVERGES: u64 = 300_000;
-/// Time in which nothing may change then.
+/// Milliseconds for which a converged cluster must stay unchanged.
 const STAYS: u64 = 20_000;
 
-/// Volumes do not become larger than this, in GiB: what fills them has to be copied in that time too.
+/// The maximum volume size in GiB. A full volume must be copied within [`CONVERGE_TIMEOUT_MS`].
 const LARGEST_VOLUME: u32 = 5;
 
-/// What clusters are upgraded to, step by step. From the first of them a cluster may go on to the
-/// next minor version.
+/// The etcd versions that generated scenarios upgrade to, in order. The first is recent enough to allow an upgrade to
+/// the next minor version.
 pub const UPGRADES: [EtcdVersion; 2] =
     [EtcdVersion { major: 3, minor: 5, patch: 26 }, EtcdVersion { major: 3, minor: 6, patch: 17 }];
 
-/// A story that is made up as it goes.
+/// Generates random scenario steps, and tracks the cluster state that they lead to.
 pub struct Story {
-    /// How the step that is being written changes the number of members.
+    /// How the step being generated changes the number of members.
     resizes: Resizes,
     random: SmallRng,
     swarm: Swarm,
-    /// What has been told so far of what the user wants.
+    /// The desired state after the instructions generated so far.
     told: Told,
-    /// Whether members have come to run the wanted version: etcd does not skip a release, also not while nobody runs.
+    /// Whether members have run the desired version. etcd cannot skip a release, even while the cluster is stopped.
     runs_version: bool,
-    /// What it may be upgraded to, the oldest first.
+    /// The etcd versions that the cluster may be upgraded to, the oldest first.
     upgrades: Vec<EtcdVersion>,
     volumes_grow: bool,
-    /// From where volumes can be reached.
+    /// The volume topology: which nodes can mount a volume.
     pub(super) volumes: Reach,
-    /// It is never scaled below this.
+    /// The minimum size that the cluster is scaled to.
     pub(super) fewest: u32,
-    /// A machine is gone for good.
+    /// Whether a node has been removed permanently.
     node_gone: bool,
-    /// The database is made large as soon as there is one.
+    /// Whether the database is filled with a large amount of data right after creation.
     pub(super) fills: bool,
-    /// It reaches its quota.
+    /// Whether the scenario may fill the database up to its quota.
     pub(super) fills_up: bool,
-    /// Most members lose their data at once.
+    /// Whether a majority of members lose their data at the same time.
     pub(super) loses_quorum: bool,
-    /// It goes back to a backup in place.
+    /// Whether the scenario may restore the cluster in place.
     pub(super) goes_back: bool,
-    /// It has taken over from members that the user ran himself.
+    /// Whether the cluster has taken over from external members.
     has_moved: bool,
 }
 
 impl Story {
-    /// A story about this cluster, before it was created, with faults out of this swarm.
+    /// Creates a generator for a cluster that does not exist yet. Faults are drawn from `swarm`.
     #[must_use]
     pub fn new(random: SmallRng, swarm: Swarm, cluster: &Cluster) -> Self {
         let mut told = Told::new(cluster, false, &[]);
-        // It is there, or about to be.
+        // Every generated step assumes that the cluster exists or is being created.
         let _ = told.tell(&CREATE.once());
         Self {
             resizes: Resizes::default(),
@@ -105,32 +103,32 @@ impl Story {
         }
     }
 
-    /// Volumes do not grow in it.
+    /// Disables steps that expand volumes.
     #[must_use]
     pub fn with_volumes_as_they_are(self) -> Self {
         Self { volumes_grow: false, ..self }
     }
 
-    /// Upgrades in it go to these versions only, the oldest first.
+    /// Restricts upgrades to these versions, which must be sorted oldest first.
     #[must_use]
     pub fn with_upgrades_to(self, upgrades: Vec<EtcdVersion>) -> Self {
         Self { upgrades, ..self }
     }
 
-    /// From now on draws faults out of another half of these kinds.
+    /// Draws a new random subset of `kinds` for the faults of later steps.
     pub fn swarm_anew(&mut self, kinds: &[Fault]) {
         self.swarm = Swarm::new(Seed(self.random.random()), kinds);
     }
 
-    /// Wanted members at this point.
+    /// Returns the desired number of members after the steps generated so far.
     #[must_use]
     pub fn size(&self) -> u32 {
         self.told.size.unwrap_or_default()
     }
 
-    /// Has the user do something next.
+    /// Appends a user action to `instructions` and applies it to the tracked state.
     fn act(&mut self, instructions: &mut Vec<Instruction>, next: Instruction) {
-        // It makes sense here, or nobody could read what is made up.
+        // Callers pass only valid actions; an invalid one would make the scenario fail to parse.
         let _ = self.told.tell(&next);
         instructions.push(next);
     }
@@ -147,7 +145,7 @@ impl Story {
         Step { title: "create".to_owned(), instructions }
     }
 
-    /// Something changes while things go wrong; then all is well again.
+    /// Generates a step that scales or edits the cluster under faults, heals them, and expects convergence.
     pub fn change(&mut self, number: u32) -> Step {
         let before = self.size();
         let mut edits = Vec::new();
@@ -180,7 +178,8 @@ impl Story {
         self.goes_back && self.may_restore()
     }
 
-    /// The operator defragments no member of an earlier release, which might come out of it with other data.
+    /// Whether a step may fill the database up to its quota. Requires etcd 3.5.23 or later: the operator does not
+    /// defragment earlier releases, where that can corrupt data.
     pub(super) fn may_fill_up(&self) -> bool {
         let release = |it: EtcdVersion| (it.major, it.minor, it.patch);
         self.fills_up
@@ -195,7 +194,7 @@ impl Story {
 
     pub(super) fn may_restore(&self) -> bool {
         let has_data = self.size() > 0 && !self.node_gone;
-        // A volume that is nearly full has no room for another copy.
+        // A nearly full volume has no room for the restored copy.
         has_data && !self.fills && !self.fills_up && self.volumes == Reach::Everywhere
     }
 
@@ -208,7 +207,7 @@ impl Story {
         if self.size() > 0 && !self.loses_quorum {
             instructions.push(Instruction::Expect(Expectation::WritesReadable));
         }
-        // A recovery keeps the volumes of the others, also when the cluster goes.
+        // A quorum recovery retains the PVCs of the other members, even after the cluster is deleted.
         if self.random.random_bool(0.3) && !self.loses_quorum && !self.has_moved {
             let strikes = self.strikes(1, Duration::from_secs(3), false, false);
             let struck = !strikes.is_empty();
@@ -228,19 +227,19 @@ impl Story {
         Step { title: "end".to_owned(), instructions }
     }
 
-    /// Machines go only where a right operator can do without them: not with the disks of several
-    /// members, not with the only node of a zone, and one at most.
+    /// Whether a correct operator can survive this fault if it destroys a node. A lost node must not hold local
+    /// volumes. Permanent removal also needs volumes that every node can mount, and happens at most once.
     fn may_go(&self, fault: &Fault) -> bool {
         match (takes_machine(fault), fault.lasts()) {
             (true, None) => self.volumes == Reach::Everywhere && !self.node_gone,
-            // Another one joins.
+            // A replacement node joins later.
             (true, Some(_)) => self.volumes != Reach::Node,
             (false, _) => true,
         }
     }
 
-    /// Announced faults; members can be hit only once there are some, and one may lose its data
-    /// when the others can go on without it.
+    /// Draws up to `count` scheduled faults. Faults that target a member are included only if `members` is true, and at
+    /// most one destroys data, if `one_may_lose_data` is true.
     fn strikes(
         &mut self,
         count: usize,
@@ -272,7 +271,8 @@ impl Story {
         strikes
     }
 
-    /// A fault that a step is about, unless the user has left its kind out. Announced, for the pod may be away by another.
+    /// Returns a fault of this kind on member `ordinal` that lasts until it is healed, or `None` if the kind is
+    /// excluded. The fault is scheduled rather than immediate, because another fault may have removed the pod.
     fn until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
         let fault = self.swarm.allowed(kind)?.hitting(Target::Ordinal(ordinal));
         let fault = fault.lasting(Span::from_millis(1_200_000)?);
@@ -289,10 +289,10 @@ impl Story {
         let spans = (Span::from_millis(CONVERGES), Span::from_millis(STAYS));
         if let (Some(within), Some(lasting)) = spans {
             let count = self.size();
-            // To see that nothing moves takes long; now and then is enough.
+            // The stability check is slow, so only some steps include it.
             let stays = self.random.random_bool(0.4);
             if stays {
-                // A repair may have to wait, for etcd takes no new member within seconds of a restart.
+                // A repair may be delayed, because etcd rejects new members for a few seconds after a restart.
                 instructions.push(Instruction::Expect(Expectation::Condition {
                     kind: Condition::Ready,
                     holds: true,
@@ -310,7 +310,7 @@ impl Story {
     }
 }
 
-/// Ends what goes wrong, once all of it has come: what is called off has tested nothing.
+/// Appends `heal everything`, after a wait if delayed faults are still pending. A cancelled fault would test nothing.
 fn heal(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);

@@ -1,7 +1,6 @@
-//! Clusters of a made-up story that come from somewhere else, or go there.
+//! Generates steps that migrate from or to etcd members that the operator does not manage.
 //!
-//! Owns: joining a cluster that its user runs himself, and leaving one to him.
-//! Always holds: clients go on all the while, and have missed nothing at the end.
+//! Invariant: client traffic continues throughout, and every acknowledged write must be readable at the end.
 
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::scenario::{
 };
 
 impl Story {
-    /// The cluster begins as part of one that runs, while things go wrong, and takes its place.
+    /// Generates a step in which the cluster joins an external etcd cluster under faults and then replaces its members.
     pub(in crate::fuzz) fn join(&mut self) -> Step {
         let hosts = if self.random.random_bool(0.3) { 1 } else { 3 };
         let mut instructions = vec![RUN_ELSEWHERE.with([Value::Number(hosts)])];
@@ -28,7 +27,7 @@ impl Story {
         Step { title: "join".to_owned(), instructions }
     }
 
-    /// The user adds members of his own, has the others leave while things go wrong, and changes his mind.
+    /// Generates a step that migrates to external members under faults, by scaling to zero, and then migrates back.
     pub(in crate::fuzz) fn move_out(&mut self) -> Step {
         let size = self.size();
         let mut instructions = vec![ADD_ELSEWHERE.with([Value::Number(size)])];
@@ -44,7 +43,8 @@ impl Story {
         Step { title: "out and in again".to_owned(), instructions }
     }
 
-    /// Guests come to be the hosts.
+    /// Appends instructions that wait for the join to finish, remove the external members, and check that no write was
+    /// lost.
     fn take_over(&mut self, instructions: &mut Vec<Instruction>) {
         self.has_moved = true;
         instructions.extend(wait(self.random.random_range(3..=25) * 1_000));

@@ -1,10 +1,12 @@
-//! Predicts the situations and operator calls that a step causes, so that the faults that wait for them fire.
+//! Predicts the cluster states and operator calls that a step causes, so that the generator picks faults whose triggers
+//! fire.
 
 use chaos::fault::{Call, Situation, Trigger};
 
 use crate::faults::ScheduledFault;
 
-/// The share of faults with an unlikely trigger that is kept. Repairs and restores sometimes cause such triggers.
+/// The probability of keeping a fault whose trigger is unlikely to fire. Repairs and restores sometimes fire such
+/// triggers.
 pub(super) const UNLIKELY_KEPT: f64 = 0.1;
 
 /// How a step changes the number of members.
@@ -15,7 +17,7 @@ pub(super) struct Resizes {
 }
 
 impl Resizes {
-    /// Whether the step leads to the situation and the call that this fault waits for.
+    /// Whether the step causes the cluster state and the operator call that this fault waits for.
     pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
             Trigger::When(Situation::Learner | Situation::Unstarted) => self.grows,

@@ -1,7 +1,7 @@
-//! What a user does on a day on which he looks after his cluster.
+//! Generates maintenance steps: a pause, edits that wait for an approval or the PodDisruptionBudget, and a CA rotation.
 //!
-//! Owns: a pause, edits that wait for an approval or the PodDisruptionBudget, and a CA rotation.
-//! Always holds: a wish to be left alone has stood for longer than what was begun may take, before there is anything to do.
+//! Invariant: after a pause or hold, the step lets in-flight work finish before it gives the operator anything new to
+//! do.
 
 use std::time::Duration;
 
@@ -23,20 +23,21 @@ use crate::scenario::{
     slot::Value,
 };
 
-/// Milliseconds until shortly before members are restarted for a new authority.
+/// Milliseconds from the start of a CA rotation until shortly before members restart with certificates from the new CA.
 const SIGNS_SOON: u64 = 280_000;
 
-/// Milliseconds from after that until shortly before they are restarted once more, to forget the old one.
+/// Milliseconds from the restart for the new CA until shortly before members restart again to stop trusting the old CA.
 const FORGETS_SOON: u64 = 580_000;
 
-/// How often a story goes on until then: that costs as much as two others.
+/// The probability that a CA rotation step runs until the old CA is removed, which costs as much as two other
+/// scenarios.
 const FORGETS: f64 = 0.25;
 
-/// Milliseconds until Kubernetes takes the pods of a silent kubelet for not ready.
+/// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.
 const NOT_READY: u64 = 60_000;
 
 impl Story {
-    /// The cluster is paused while things go wrong, and another size is asked for.
+    /// Generates a step that pauses the cluster, injects faults, changes `spec.size`, and then resumes.
     pub(in crate::fuzz) fn stay_paused(&mut self) -> Step {
         let mut instructions = vec![PAUSE.once()];
         instructions.extend(until_it_counts());
@@ -48,11 +49,11 @@ impl Story {
         Step { title: "paused".to_owned(), instructions }
     }
 
-    /// An edit waits for the user's approval, and faults hit the rollout that follows.
+    /// Generates a step in which an edit waits for the user's approval, and faults hit the rollout that follows.
     pub(in crate::fuzz) fn await_approval(&mut self) -> Step {
         let mut instructions = vec![HOLD.once()];
         instructions.extend(until_it_counts());
-        // No other edit has this limit.
+        // No other edit uses this value, so it always changes the spec.
         instructions.push(LIMIT_MEMORY.with([Value::Number(768)]));
         instructions.extend(self.for_a_while());
         instructions.push(APPROVE.once());
@@ -61,19 +62,23 @@ impl Story {
         Step { title: "restarts wait".to_owned(), instructions }
     }
 
-    /// An edit waits, since a member that is never the first to be restarted has a silent kubelet; the next step heals that.
-    /// The operator tries to evict, for it goes by containers, which still are ready, and the budget by pods.
+    /// Generates a step in which the PodDisruptionBudget blocks a rollout, because the kubelet of member 0 is stopped.
+    /// The next step heals the fault.
+    ///
+    /// Member 0 never restarts first. The operator attempts an eviction because it checks container readiness, while
+    /// the budget counts ready pods.
     pub(in crate::fuzz) fn spend_the_budget(&mut self) -> Option<Step> {
         let mut instructions = vec![self.until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait(NOT_READY));
         self.act(&mut instructions, LIMIT_MEMORY.with([Value::Number(768)]));
-        // It has to say so still, and not only at first.
+        // The status must keep reporting this, not only at first.
         instructions.extend(wait(20_000));
         instructions.extend(named("DisruptionBudgetSpent"));
         Some(Step { title: "no eviction now".to_owned(), instructions })
     }
 
-    /// The key of the authority may be known. Members go on restarting for a while, so nothing is to follow but the end.
+    /// Generates a step that rotates the CA under faults, as after a key leak. Members keep restarting afterwards, so
+    /// only the final step may follow.
     pub(in crate::fuzz) fn change_authority(&mut self) -> Step {
         let mut instructions = self.strikes(2, Duration::from_secs(20), true, false);
         self.act(&mut instructions, DELETE_AUTHORITY.once());

@@ -1,14 +1,14 @@
-//! Draws an environment from a seed.
+//! Draws the simulated environment (latency, node count, clock skew and so on) from a seed.
 //!
-//! As with faults, each seed leaves about half of the dimensions at their default, so that no
-//! dimension hides what another one would show.
+//! Each seed leaves about half of the settings at their default, so that one setting does not mask the effect of
+//! another.
 
 use rand::{Rng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use crate::scenario::{Environment, Span};
 
-/// The environment of a seed. Each dimension has a stream of its own.
+/// Draws the simulated environment for a seed. Each setting uses its own random stream.
 pub(crate) fn draw(seed: Seed) -> Environment {
     let seed = seed.derive("environment");
     let span =
@@ -29,7 +29,7 @@ pub(crate) fn draw(seed: Seed) -> Environment {
     }
 }
 
-/// One of the values for half of the seeds, and `None` for the others.
+/// Returns a random one of `values` for half of the seeds, and `None` for the others.
 fn vary<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
     let mut random = seed.stream(dimension);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))

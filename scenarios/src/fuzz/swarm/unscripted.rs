@@ -13,20 +13,20 @@ use super::log_uniform;
 use crate::faults::{Fault, Place};
 
 const SHORTEST: Duration = Duration::from_millis(500);
-/// Faults up to this duration end before any of the [`TIMEOUTS`].
+/// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
 const LONGEST_SHORT: Duration = Duration::from_secs(45);
 const LONGEST: Duration = Duration::from_secs(15 * 60);
-/// The limit for faults that are expensive to simulate. It exceeds the two shorter timeouts.
+/// The maximum duration of faults that are expensive to simulate. It exceeds the two shorter [`CLUSTER_TIMEOUTS_SECS`].
 const LONGEST_EXPENSIVE: Duration = Duration::from_secs(70);
 
-/// In seconds: the grace period of a silent node, the operator's timeouts for members and learners,
+/// Timeouts that faults should end close to: the node monitor grace period, the operator's member and learner timeouts,
 /// and the default toleration of an unreachable node.
 const TIMEOUTS: [u64; 3] = [50, 60, 300];
 
-/// The share of seeds that have a kind which scripted scenarios leave out by odds of zero.
+/// The probability of enabling a fault kind whose `odds` are zero, which scripted scenarios leave out.
 const DEFAULT_ODDS: f64 = 0.5;
 
-/// The kinds of faults that one seed has, and the stream that draws from them.
+/// The fault kinds enabled for one seed, and the random stream that draws from them.
 pub(super) struct UnscriptedFaults {
     random: SmallRng,
     kinds: Vec<Fault>,
@@ -63,7 +63,7 @@ impl UnscriptedFaults {
             let (least, most) = (Duration::from_millis(100), Duration::from_secs(30));
             fault = fault.with_delay(log_uniform(&mut self.random, least, most)?);
         }
-        // Only writes in general are sure to come.
+        // Prefer the generic write trigger, the only call that the operator is certain to make.
         Some(match self.random.random_bool(0.8) {
             true => fault.at(self.random.random_range(1..=8), Call::Write),
             false => fault.at(1, Call::ALL.choose(&mut self.random)?.1),
@@ -88,7 +88,7 @@ impl UnscriptedFaults {
         weighted.choose(&mut self.random).copied()
     }
 
-    /// Seven in ten are short, two end just before or after a timeout, and one is long.
+    /// Draws a fault duration: 70% are short, 20% end just before or after a cluster timeout, and 10% are long.
     fn duration(&mut self, kind: &Fault) -> Option<Span> {
         let drawn = match self.random.random_range(0..10) {
             0..7 => log_uniform(&mut self.random, SHORTEST, LONGEST_SHORT)?,

@@ -1,4 +1,4 @@
-//! The last steps of an unscripted scenario: everything that stands in the operator's way ends, and the oracles check the result.
+//! The last steps of an unscripted scenario: they remove everything that blocks the operator, then run the oracles.
 
 use chaos::fault::Damage;
 use rand::Rng;
@@ -13,15 +13,16 @@ use crate::{
     },
 };
 
-/// Seconds for a recovery or a rollout. A pod eviction, the kubelet's crash back-off and the operator's learner timeout take
-/// five minutes each.
+/// Seconds allowed for a recovery or a rollout. A pod eviction, the kubelet's crash back-off and the operator's learner
+/// timeout take five minutes each.
 const CONVERGE_TIMEOUT: u64 = 20 * 60;
 
-/// Seconds for a backup, or for a new cluster to start.
+/// Seconds allowed for a backup, or for a new cluster to start.
 const START_TIMEOUT: u64 = 6 * 60;
 
 impl Generator {
-    /// Repairs must not wait for a maintenance window, so the user approves none here.
+    /// Heals all faults, removes blocking annotations and quotas, and expects the cluster to recover. The user approves
+    /// no maintenance here, because repairs must not wait for it.
     pub(super) fn recover(&mut self) {
         self.push(Instruction::Do(Action::Heal));
         self.push(generic::FOLLOW_URGENT_ADVICE.with([Value::Span(Span::SECOND)]));
@@ -35,7 +36,7 @@ impl Generator {
         let is_blocking = |key: &&&str| TABLE.annotations[**key].blocks;
         let blocking: Vec<&str> = self.annotations.iter().filter(is_blocking).copied().collect();
         if !blocking.is_empty() {
-            // A request that is still there gets time to take effect.
+            // Give a pending request time to take effect before its annotation is removed.
             let millis = self.random.random_range(0..=12) * 10_000;
             self.wait(millis);
         }

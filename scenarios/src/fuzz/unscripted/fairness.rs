@@ -17,8 +17,11 @@ use crate::{
     },
 };
 
+/// Checks that a correct operator can pass the unscripted scenario.
+///
 /// # Errors
-/// Says what a correct operator could not do.
+///
+/// Returns the reason why it cannot.
 pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
     let mut state =
         State { scenario, spec: Value::Null, done: Vec::new(), obstacles: BTreeSet::new() };
@@ -106,11 +109,12 @@ impl<'a> State<'a> {
         };
         if !is_in_order {
             return Err(
-                "the user has to follow the advice, and the cluster has to recover and converge first",
+                "the check must come after the user follows the status advice and the cluster \
+                 recovers and converges",
             );
         }
         if !self.obstacles.is_empty() {
-            return Err("a fault, a quota or an annotation still holds the operator back");
+            return Err("a fault, a quota or an annotation still blocks the operator");
         }
         if TABLE.validity(&self.spec) != Validity::Valid || self.spec["size"] == 0 {
             return Err("the spec does not describe a running cluster");

@@ -36,11 +36,11 @@ use crate::{
 /// The share of seeds that check safety only. They end without waiting for the cluster to recover.
 const SAFETY_ONLY: f64 = 0.25;
 
-/// The share of seeds that repeat a few operations on one or two fields. With many kinds of operations, one of them usually
-/// destroys the state that two others would have to build up together.
+/// The share of *narrow* seeds, which repeat a few operations on one or two fields. With many kinds of operations, one
+/// of them usually destroys the state that two others must build up together.
 const NARROW: f64 = 0.5;
 
-/// The scenario of a seed, with faults of these kinds.
+/// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
 pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let seed = Seed(seed).derive("unscripted");
@@ -78,18 +78,18 @@ struct Generator {
     is_narrow: bool,
     /// The factor by which this environment needs more time than the default one.
     slowdown: u64,
-    /// How many more operations follow each other within seconds, so that they meet the bootstrap.
+    /// The number of remaining operations that follow each other within seconds, so that they overlap the bootstrap.
     hurried: u32,
-    /// The damage that the faults have done so far.
+    /// The kinds of data corruption that faults have caused so far.
     damages: Vec<Damage>,
     cluster: Cluster,
     spec: Spec,
     prefix: Option<&'static Prefix>,
-    /// Checks each line as the parser will.
+    /// The tracked scenario state, which validates each instruction as the parser will.
     story: Story,
     /// Keys of the annotations that the user has set.
     annotations: BTreeSet<&'static str>,
-    /// Names of the prerequisites that exist.
+    /// The names of the prerequisite objects that were already created.
     prepared: BTreeSet<&'static str>,
     /// The lines of the current step.
     lines: Vec<Instruction>,
@@ -135,14 +135,14 @@ impl Generator {
         Step { title: title.to_owned(), instructions: std::mem::take(&mut self.lines) }
     }
 
-    /// Adds a line, unless it makes no sense at this point. Returns whether it was added.
+    /// Appends an instruction if it is valid in the current state. Returns whether it was appended.
     fn push(&mut self, line: Instruction) -> bool {
         let makes_sense = self.story.tell(&line).is_ok();
         self.lines.extend(makes_sense.then_some(line));
         makes_sense
     }
 
-    /// Adds one of these lines from the table.
+    /// Parses a random one of `lines` and appends it. Returns whether it was appended.
     fn push_one_of(&mut self, lines: &[String]) -> bool {
         let line = lines.choose(&mut self.random).and_then(|line| instruction(line));
         line.is_some_and(|line| self.push(line))
@@ -163,8 +163,8 @@ impl Generator {
         self.lines.extend(Span::from_millis(millis).map(|it| Instruction::Do(Action::Wait(it))));
     }
 
-    /// The time until the next operation. Most operations start while the previous one is in progress, and some waits
-    /// outlast the operator's timeouts of one and five minutes.
+    /// Appends a random wait before the next operation. Most operations start while the previous one is in progress,
+    /// and some waits outlast the operator's timeouts of one and five minutes.
     fn pause(&mut self) {
         let millis = match self.random.random_range(0..100) {
             _ if self.hurried > 0 => self.random.random_range(1..40) * 100,
@@ -180,7 +180,7 @@ impl Generator {
     }
 }
 
-/// One of `items`, with a probability in proportion to its weight.
+/// Picks one of `items` with a probability proportional to its weight.
 fn weighted<T: Copy>(random: &mut SmallRng, items: &[T], weight: impl Fn(&T) -> f64) -> Option<T> {
     let mut left = items.iter().map(&weight).sum::<f64>() * random.random_range(0.0..1.0);
     items.iter().copied().find(|it| {
@@ -189,7 +189,7 @@ fn weighted<T: Copy>(random: &mut SmallRng, items: &[T], weight: impl Fn(&T) -> 
     })
 }
 
-/// Up to `count` different items, each drawn like [`weighted`].
+/// Picks up to `count` distinct items, each drawn like [`choose_weighted`].
 fn weighted_subset<T: Copy>(
     random: &mut SmallRng,
     mut items: Vec<T>,

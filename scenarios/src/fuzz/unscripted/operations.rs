@@ -21,19 +21,20 @@ enum Operation {
     EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static Annotation),
-    /// One of these lines from the table, if the spec has these paths.
+    /// An action from the input table: its alternative scenario lines, and the spec paths that must be set.
     Other(&'static [String], &'static [String]),
     Fault,
     /// A fault that destroys the data of one, most or all members at once.
     LoseData,
-    /// A fault that damages stored data unnoticed: a backup object, a database, a volume or the CRD.
+    /// A fault that silently corrupts stored data: a backup object, a database, a volume or the CRD.
     Damage,
     Recreate,
     ChangeReaction,
     RepeatAdvice,
 }
 
-/// The operations that have no row in the table: the share of seeds that use each, and its weight in such a seed.
+/// The operations that are not defined in the input table, each with the share of seeds that use it and its weight in
+/// those seeds.
 const BUILT_IN: [(Operation, f64, u32); 9] = [
     (Operation::Edit, 0.9, 6),
     (Operation::EditAndUndo, 0.4, 2),
@@ -46,7 +47,7 @@ const BUILT_IN: [(Operation, f64, u32); 9] = [
     (Operation::RepeatAdvice, 0.3, 1),
 ];
 
-/// The weight of an operation that has a row in the table.
+/// The weight of an operation that is defined in the input table.
 const ROW_WEIGHT: u32 = 2;
 
 impl Generator {
@@ -63,7 +64,7 @@ impl Generator {
     pub(super) fn operate(&mut self) {
         let operations = self.choose_operations();
         let mut left = self.random.random_range(if self.is_narrow { 4..=8 } else { 5..=16 });
-        // An operation that is impossible at its moment does not count.
+        // An operation that is impossible in the current state does not count.
         for _ in 0..100 {
             let Some((operation, _)) = weighted(&mut self.random, &operations, |it| it.1.into())
             else {
@@ -77,7 +78,7 @@ impl Generator {
         self.wait(1_000);
     }
 
-    /// The operations of this seed, with their weights.
+    /// Chooses the operations that this seed uses, with their weights.
     fn choose_operations(&mut self) -> Vec<(Operation, u32)> {
         let annotations = TABLE.annotations.iter().filter(|(_, it)| it.when == When::Always);
         let annotations =
@@ -92,7 +93,7 @@ impl Generator {
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
     }
 
-    /// Edits, and one or two other operations that the spec allows.
+    /// Chooses the operations for a narrow seed: spec edits, and one or two other operations that the spec allows.
     fn choose_few(&mut self, mut all: Vec<(Operation, f64, u32)>) -> Vec<(Operation, u32)> {
         all.retain(|(operation, ..)| match operation {
             Operation::Edit | Operation::EditAndUndo | Operation::Mistake => false,
@@ -112,7 +113,7 @@ impl Generator {
             .collect()
     }
 
-    /// Returns whether the operation was possible.
+    /// Appends the instructions for `operation`. Returns false if it is impossible in the current state.
     fn perform(&mut self, operation: Operation) -> bool {
         match operation {
             Operation::Edit => {
@@ -223,7 +224,8 @@ impl Generator {
         kind.is_some_and(|kind| self.push_fault(kind.hitting(target).lasting(lasts)))
     }
 
-    /// A missing object matters only to an operation that reads the store, so such operations often get one.
+    /// Damages an object in the backup store half of the time. Called before operations that read the store, since no
+    /// others would notice.
     fn maybe_damage_store(&mut self) {
         if self.random.random_bool(0.5) {
             self.damage(|it| it == Damage::StoreObject);
@@ -266,7 +268,7 @@ impl Generator {
         self.annotations.clear();
         let millis = *[0, 1_000, 40_000].choose(&mut self.random).unwrap_or(&0);
         self.wait(millis);
-        // Without a backup a restore can only be rejected, which ends the scenario's interest early.
+        // Without a backup the operator can only reject a restore, which leaves little to test.
         let restores = self.may_have_backup() || self.random.random_bool(0.1);
         self.spec.recreate(restores, &mut self.random);
         if self.spec.has("bootstrap.restore") {

@@ -1,4 +1,5 @@
-//! Starts a scenario with one of the table's prefixes, which lead to states that random operations rarely reach.
+//! Starts some scenarios with a *prefix*: fixed instructions from the input table that lead to a state that random
+//! operations rarely reach.
 
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 

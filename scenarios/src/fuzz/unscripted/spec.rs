@@ -1,4 +1,5 @@
-//! The spec that the generated user edits. An edit is a proposal that is kept only if the table says that the result is valid.
+//! Generates random edits of the EtcdCluster spec. An edit is kept only if the input table says that the result is
+//! valid.
 
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
@@ -11,33 +12,34 @@ use crate::{
 
 type Row = (&'static String, &'static Field);
 
-/// The chance that a field which a seed uses is set from the start, and not by a later edit. A latent field needs time to
-/// have an effect; for the others, the edit itself is what starts a rollout.
+/// Returns the probability that a field is set at creation rather than by a later edit. A `latent` field needs time to
+/// take effect; for the others, the edit itself starts a rollout.
 fn set_at_creation(field: &Field) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
-/// Proposals per edit. Most fail only when the seed uses very few fields.
+/// The maximum number of attempts to find a valid edit. All of them fail mainly when the seed uses very few fields.
 const PROPOSALS: usize = 8;
 
-/// An edit picks a field with this weight plus the field's odds, so `size` is edited more often than a label.
+/// Added to each field's `odds` to get its weight when an edit picks a field, so `size` is edited more often than a
+/// label.
 const BASE_WEIGHT: f64 = 0.2;
 
 pub(super) struct Spec {
-    /// The spec without the user's current mistake.
+    /// The spec without the current invalid value, if there is one.
     valid: Value,
-    /// A path and the invalid value that it has at the moment.
+    /// The path and value of the invalid field that is currently set.
     mistake: Option<(&'static str, Value)>,
     /// The valid spec before the last edit.
     previous: Value,
-    /// The rows that this seed edits.
+    /// The fields that this seed edits.
     rows: Vec<Row>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
 }
 
 impl Spec {
-    /// Chooses the rows of a seed, and its first spec.
+    /// Chooses the fields that a seed edits, and generates the initial spec.
     pub(super) fn draw(random: &mut SmallRng, needs_toleration: bool) -> Self {
         let rows = TABLE.fields.iter().filter(|(_, it)| random.random_bool(it.odds())).collect();
         let valid = json!({"storage": {"size": "1Gi"}});
@@ -53,7 +55,7 @@ impl Spec {
             spec.needs_toleration = true;
         }
         for row in spec.rows.clone() {
-            // The user's own etcd has no tolerations.
+            // External etcd members have no tolerations.
             let is_first = row.1.when == When::FirstCreation && !needs_toleration;
             if is_first || row.1.when == When::Always && random.random_bool(set_at_creation(row.1))
             {
@@ -63,7 +65,7 @@ impl Spec {
         spec
     }
 
-    /// Limits the edits to one or two fields that take effect at once, mostly ones with high odds.
+    /// Limits edits to one or two fields that take effect immediately, preferring those with high `odds`.
     pub(super) fn narrow(&mut self, random: &mut SmallRng) {
         let rows = TABLE.fields.iter().filter(|(_, it)| !it.latent && it.when == When::Always);
         let count = random.random_range(1..=2);
@@ -82,33 +84,33 @@ impl Spec {
         self.valid["size"].as_u64().unwrap_or(0)
     }
 
-    /// The heading of a scenario that starts with this spec.
+    /// Returns the cluster declaration for a scenario that starts with this spec.
     pub(super) fn heading(&self) -> Cluster {
         let is_retained = self.valid["storage"]["retentionPolicy"] == "Retain";
         Cluster {
             name: "demo".to_owned(),
             size: u32::try_from(self.size()).unwrap_or(0),
             version: version(self.valid["version"].as_str().unwrap_or_default())
-                .expect("a test parses the scenarios of every version in the table"),
+                .expect("every version in the input table is valid, which a test checks"),
             volumes: if is_retained { Volumes::Kept } else { Volumes::Deleted },
             tls: false,
             quota_follows: true,
         }
     }
 
-    /// The patch that turns the heading's manifest into this spec.
+    /// Returns the merge patch that turns the manifest of `heading` into this spec.
     pub(super) fn beyond(&self, heading: &Cluster) -> Yaml {
         document::diff(&heading.spec(), &self.valid).into()
     }
 
-    /// A patch that writes every field again, except for `bootstrap`, which counts only once.
+    /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.
     pub(super) fn whole(&self) -> Yaml {
         let mut whole = self.valid.clone();
         document::remove(&mut whole, "bootstrap");
         whole.into()
     }
 
-    /// The spec as the API server has it.
+    /// Returns the spec as stored in the API server, including the current invalid value.
     fn written(&self) -> Value {
         let mut written = self.valid.clone();
         if let Some((path, value)) = &self.mistake {
@@ -117,7 +119,8 @@ impl Spec {
         written
     }
 
-    /// Makes a change, which also corrects the current mistake. Returns its patch, unless nothing has changed.
+    /// Applies `change` and clears the current invalid value. Returns the resulting merge patch, or `None` if nothing
+    /// changed.
     fn patch(&mut self, change: impl FnOnce(&mut Self)) -> Option<Yaml> {
         let before = self.written();
         self.mistake = None;
@@ -144,7 +147,7 @@ impl Spec {
         })
     }
 
-    /// Takes the last edit back, unless it has set a field that the generator never removes.
+    /// Reverts the last edit, unless it set a field that the generator never removes.
     pub(super) fn undo(&mut self) -> Option<Yaml> {
         let previous = self.previous.clone();
         self.patch(|spec| _ = spec.accept(previous, When::Always))
@@ -157,7 +160,7 @@ impl Spec {
         candidate == self.valid || self.accept(candidate, when)
     }
 
-    /// Writes an invalid value into any field that has one.
+    /// Sets a random field to an invalid value, and returns the patch.
     pub(super) fn make_mistake(&mut self, random: &mut SmallRng) -> Option<Yaml> {
         let rows: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
         let (path, field) = *rows.choose(random)?;
@@ -165,14 +168,14 @@ impl Spec {
         self.patch(|spec| spec.mistake = Some((path, value)))
     }
 
-    /// Changes any field that must show in the cluster's objects at once.
+    /// Changes a random field that must immediately affect the cluster's Kubernetes objects, and returns the patch.
     pub(super) fn visible_edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
         let rows: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
         (0..PROPOSALS).find_map(|_| {
             let row = *rows.choose(random)?;
             let mut candidate = self.valid.clone();
             fill(&mut candidate, vec![row], random);
-            // Setting a section again would remove the fields in it, and those may be latent.
+            // Replacing a section would remove its fields, and those may have no immediate effect.
             let replaces_section = document::get(&self.valid, row.0).is_some_and(Value::is_object)
                 && TABLE.below(row.0).any(|(path, field)| field.latent && self.has(path));
             let is_visible = !replaces_section
@@ -183,7 +186,8 @@ impl Spec {
         })
     }
 
-    /// Corrects the mistake, starts a stopped cluster, and reverts a request to shrink the volumes.
+    /// Returns a patch that lets the cluster converge: it clears the invalid value, starts a stopped cluster, and
+    /// reverts a request to shrink the volumes.
     pub(super) fn make_reachable(&mut self) -> Option<Yaml> {
         self.patch(|spec| {
             if spec.size() == 0 {
@@ -199,7 +203,7 @@ impl Spec {
         })
     }
 
-    /// Chooses how a cluster starts that replaces a deleted one.
+    /// Chooses the `bootstrap` settings for a cluster that replaces a deleted one.
     pub(super) fn recreate(&mut self, restores: bool, random: &mut SmallRng) {
         self.mistake = None;
         document::remove(&mut self.valid, "bootstrap");
@@ -217,7 +221,7 @@ impl Spec {
         }
     }
 
-    /// Gives these rows new values, along with whatever they need. Returns whether the spec has changed.
+    /// Sets these fields, and the fields that they require, to random valid values. Returns whether the spec changed.
     fn propose(&mut self, rows: Vec<Row>, when: When, random: &mut SmallRng) -> bool {
         let mut candidate = self.valid.clone();
         fill(&mut candidate, rows, random);
@@ -256,9 +260,9 @@ impl Spec {
     }
 }
 
-/// Sets each row to one of its valid values, and then the rows that the spec needs but lacks.
+/// Sets each field in `rows` to one of its valid values, then sets the required fields that `spec` still lacks.
 fn fill(spec: &mut Value, mut rows: Vec<Row>, random: &mut SmallRng) {
-    // Each round sets one more row, so this ends even if the table has a need that no row meets.
+    // The loop is bounded, so it ends even if no field in the table satisfies a requirement.
     for _ in 0..TABLE.fields.len() {
         let Some((path, field)) = rows.pop().or_else(|| missing_row(spec, random)) else { return };
         let copied = field.copies.as_ref().and_then(|source| document::get(spec, source));
@@ -267,7 +271,7 @@ fn fill(spec: &mut Value, mut rows: Vec<Row>, random: &mut SmallRng) {
     }
 }
 
-/// A row that meets the first unmet need of `spec`.
+/// Returns a field that satisfies the first unmet `needs` entry of `spec`.
 fn missing_row(spec: &Value, random: &mut SmallRng) -> Option<Row> {
     let mut needs = TABLE.present(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| document::get(spec, path).is_none())?;

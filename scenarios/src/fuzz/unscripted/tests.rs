@@ -52,7 +52,7 @@ fn every_row_of_the_table_is_generated() {
     assert_eq!(missing, BTreeSet::new());
 }
 
-/// The oracle for rejected specs says nothing about a spec that the table does not know.
+/// The oracle for rejected specs skips any spec whose validity the input table cannot decide.
 #[test]
 fn the_table_knows_every_generated_spec() {
     for made in SCENARIOS.iter().take(300) {

@@ -1,9 +1,6 @@
-//! An operator that runs in the cluster already.
+//! An operator that is already deployed in the cluster. Its pods are found by label.
 //!
-//! Owns: which pods are its, and whether they were restarted.
-//! Always holds: a container that was restarted during the run is told as a crash, also when it was
-//! out of memory.
-//! Deliberately does not know: how it was deployed; its pods are found by their label.
+//! Invariant: any container restart during the run, including an OOM kill, is reported as a crash.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -25,7 +22,7 @@ use crate::{
     world::{CannotBegin, WorldFailed},
 };
 
-/// The label that `kind-config` gives to the operator's pods.
+/// The label that the `kind-config` deployment sets on the operator's pods.
 const LABEL: &str = "app.kubernetes.io/name=etcd-operator";
 
 pub(crate) struct Deployed {
@@ -33,22 +30,24 @@ pub(crate) struct Deployed {
     kube: Client,
     label: String,
     first: Vec<String>,
-    /// Replicas of Deployments that were scaled to 0, by `namespace/name`.
+    /// The original replica counts of Deployments that were scaled to 0, by `namespace/name`.
     scaled: Mutex<BTreeMap<String, i32>>,
-    /// Restarts by UID when the run began; later pods begin with none.
+    /// Container restart counts at the start of the run, by pod UID. Later pods start at 0.
     restarts: Mutex<BTreeMap<String, i32>>,
 }
 
-/// Faults delete these pods, and many operators give theirs the same labels: so there has to be one Deployment.
+/// Finds the single Deployment that matches `label`, and returns the pod API of its namespace and its pod selector. It
+/// must be unique, because faults delete these pods and many operators use the same labels.
 async fn pods_of_the_one(kube: &Client, label: &str) -> Result<(Api<Pod>, String), CannotBegin> {
-    let cannot =
-        |why: String| CannotBegin(format!("failed to find the operator by {label}: {why}"));
+    let cannot = |why: String| {
+        CannotBegin(format!("failed to find the operator by the label selector {label}: {why}"))
+    };
     let found =
         Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
     let found = found.map_err(|error| cannot(chain(&error)))?.items;
     let [Deployment { metadata, spec: Some(spec), .. }] = &found[..] else {
         return Err(cannot(format!(
-            "{} Deployments have these labels; `deployed` of the adapter has to name one",
+            "{} Deployments match; the adapter's `deployed` selector must match exactly one",
             found.len()
         )));
     };
@@ -65,7 +64,11 @@ impl Deployed {
         adapter: Option<&Adapter>,
     ) -> Result<Self, CannotBegin> {
         let label = adapter.map_or(Some(LABEL), |it| it.deployed.as_deref()).ok_or_else(|| {
-            CannotBegin("on a real cluster the adapter needs `deployed`: labels of the operator's Deployment".to_owned())
+            CannotBegin(
+                "on a real cluster, the adapter must set `deployed` to the labels of the \
+                 operator's Deployment"
+                    .to_owned(),
+            )
         })?;
         let (api, of_pods) = match adapter {
             Some(_) => pods_of_the_one(kube, label).await?,
@@ -73,7 +76,7 @@ impl Deployed {
         };
         let found = api.list(&ListParams::default().labels(&of_pods)).await;
         let found = found.map_err(|error| {
-            CannotBegin(format!("failed to look for the operator: {}", chain(&error)))
+            CannotBegin(format!("failed to list the operator's pods: {}", chain(&error)))
         })?;
         let (store, writer) = reflector::store();
         let watched = watcher(api, watcher::Config::default().labels(&of_pods)).default_backoff();
@@ -88,7 +91,7 @@ impl Deployed {
         })
     }
 
-    /// Pods that there were at the beginning, as `namespace/name`.
+    /// Returns the operator's pods at the start of the run, as `namespace/name`.
     pub(super) fn pods(&self) -> &[String] {
         &self.first
     }
@@ -96,15 +99,14 @@ impl Deployed {
     pub(super) fn describe(&self) -> String {
         if self.first.is_empty() {
             return format!(
-                "the operator deployed there (no pod has the label {}, so whether it crashes \
-                 is not seen)",
+                "the deployed operator (no pod has the label {}, so crashes cannot be detected)",
                 self.label
             );
         }
-        format!("the operator deployed there ({})", self.first.join(", "))
+        format!("the deployed operator ({})", self.first.join(", "))
     }
 
-    /// Deletes its pods without grace; their owner makes new ones.
+    /// Deletes the operator's pods with no grace period. Their Deployment recreates them.
     pub(super) async fn kill(&self) -> Result<(), WorldFailed> {
         let at_once = DeleteParams::default().grace_period(0);
         for pod in self.pods.state() {
@@ -117,7 +119,7 @@ impl Deployed {
         Ok(())
     }
 
-    /// Scales its Deployments to 0, or back.
+    /// Scales the operator's Deployments to 0, or back to their previous size if `up` is true.
     pub(super) async fn scale(&self, up: bool) -> Result<(), WorldFailed> {
         let all: Api<Deployment> = Api::all(self.kube.clone());
         let found = all.list(&ListParams::default().labels(&self.label)).await;
@@ -144,7 +146,6 @@ impl Deployed {
         Ok(())
     }
 
-    /// Addresses of its pods.
     pub(super) fn addresses(&self) -> Vec<IpAddr> {
         let pods = self.pods.state();
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();
@@ -182,7 +183,7 @@ fn last_words(pod: &Pod) -> String {
     let mut containers = pod.status.iter().flat_map(|it| &it.container_statuses).flatten();
     let ended = containers.find_map(|it| it.last_state.as_ref()?.terminated.as_ref());
     ended.map_or(String::new(), |ended| {
-        let reason = ended.reason.as_deref().unwrap_or("no reason");
+        let reason = ended.reason.as_deref().unwrap_or("reason unknown");
         format!(": exit code {}, {reason}", ended.exit_code)
     })
 }

@@ -1,9 +1,7 @@
-//! This build's operator, in this process.
+//! Runs this build's operator in this process, on its own Tokio runtime so that a kill stops all its tasks immediately.
 //!
-//! Owns: a runtime for it alone, so that killing it ends everything that it does at once.
-//! Always holds: it is the operator's own code with live clients; only the way to pods is the
-//! run's, where pods have no address that can be reached from here. Killed at a call, it comes back
-//! after a moment.
+//! The operator uses real clients. Only its connections to pods go through the run's dialer, because pod IPs may be
+//! unreachable from this machine. If a fault kills it at a call, it restarts after a short delay.
 
 use std::sync::{Arc, Weak};
 
@@ -29,10 +27,10 @@ use crate::{
     world::{Calls, CannotBegin},
 };
 
-/// As the live operator dials.
+/// The same connection timeouts that the operator uses in production.
 const LIMITS: Limits = Limits { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE };
 
-/// An operator in this process.
+/// An operator that runs in this process.
 pub(crate) struct InProcess(Arc<Life>);
 
 struct Life {
@@ -41,10 +39,10 @@ struct Life {
     reach: Arc<Reach>,
     wire: Arc<dyn Wire>,
     counter: Counter,
-    /// The runtime of the world, which lives on when the operator's does not.
+    /// The test runner's runtime, which outlives the operator's.
     world: Handle,
     running: Mutex<Option<Runtime>>,
-    /// How it ended by itself.
+    /// The reason for the operator's exit, if it stopped unexpectedly.
     ended: Mutex<Option<String>>,
 }
 
@@ -76,12 +74,12 @@ impl InProcess {
         Ok(operator)
     }
 
-    /// Ends it as `kill -9` does: nothing that it was doing is finished.
+    /// Stops the operator like `kill -9`: no work in progress is finished.
     pub(super) fn kill(&self) {
         self.0.kill();
     }
 
-    /// Starts it, also again.
+    /// Starts or restarts the operator.
     pub(super) fn boot(&self) -> std::io::Result<()> {
         Life::boot(&self.0)
     }
@@ -97,7 +95,7 @@ impl InProcess {
 
     pub(super) fn crashed(&self) -> Option<String> {
         let ended = self.0.ended.lock().clone();
-        ended.map(|why| format!("the operator ended: {why}"))
+        ended.map(|why| format!("the operator exited: {why}"))
     }
 }
 
@@ -112,7 +110,7 @@ impl Life {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("operator")
-            // As on the main thread of its own program: a reconcile of a debug build takes 2 MiB.
+            // Matches the main thread of the operator binary; a reconcile in a debug build needs 2 MiB.
             .thread_stack_size(8 << 20)
             .enable_all()
             .build()?;
@@ -121,7 +119,7 @@ impl Life {
         let life_of_it = Arc::downgrade(life);
         runtime.spawn(async move {
             let end = match running.await {
-                Ok(Ok(())) => "it stopped without being asked to".to_owned(),
+                Ok(Ok(())) => "it stopped unexpectedly, without an error".to_owned(),
                 Ok(Err(why)) => why,
                 Err(panic) => panic.to_string(),
             };
@@ -145,14 +143,14 @@ impl Life {
             clock: Arc::new(SystemClock),
         };
         let options = Options { namespace: Some(self.namespace.clone()), ..Options::default() };
-        // What is held from here on would keep the operator alive in its own runtime.
+        // Holding this reference inside the operator's own runtime would keep that runtime from being dropped.
         drop(self);
         operator::run(backend, options, std::future::pending()).await;
         Ok(())
     }
 }
 
-/// The wire says that the operator dies at this call.
+/// Kills the operator at an intercepted call, and restarts it after [`RESTART_DELAY`].
 fn die_and_come_back(life: &Weak<Life>) {
     let Some(alive) = life.upgrade() else { return };
     alive.kill();
@@ -166,7 +164,7 @@ fn die_and_come_back(life: &Weak<Life>) {
     });
 }
 
-/// Dials members by the run's way to pods, over the operator's wire.
+/// Connects to etcd members through the run's pod dialer, and passes the operator's requests through the interceptor.
 struct Tapped {
     reach: Arc<Reach>,
     tap: Tap,

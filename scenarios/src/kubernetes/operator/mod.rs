@@ -1,8 +1,6 @@
-//! Who looks after the cluster.
+//! The operator under test on a real cluster: already deployed, in this process, or a child process.
 //!
-//! Owns: the choice between an operator that is there and one that runs from here, and the CRD of
-//! the latter.
-//! Always holds: there is exactly one that we know of; an end that nobody asked for is told.
+//! Invariants: a local operator is not started if one is deployed. An unexpected exit is reported as a crash.
 
 mod deployed;
 mod in_process;
@@ -28,13 +26,13 @@ use deployed::Deployed;
 use in_process::InProcess;
 use program::Program;
 
-/// Time between the death of an operator on this machine and its next life.
+/// The delay before a killed local operator is restarted.
 const COMING_BACK: Duration = Duration::from_secs(1);
 
-/// Time that a new CRD has until the API server serves it.
+/// How long to wait for a new CRD to become `Established`.
 const ESTABLISHED: Duration = Duration::from_secs(30);
 
-/// The operator of a run.
+/// A handle to the operator under test.
 pub(crate) enum Operator {
     Deployed(Deployed),
     InProcess(InProcess),
@@ -42,7 +40,8 @@ pub(crate) enum Operator {
 }
 
 impl Operator {
-    /// Finds the operator, or starts it. The calls of one in this process go over this wire.
+    /// Finds the deployed operator, or installs the CRD and starts a local one. The requests of an in-process operator
+    /// pass through `wire`.
     pub(crate) async fn choose(
         choice: &OperatorChoice,
         connection: &Connection,
@@ -58,8 +57,8 @@ impl Operator {
         }
         if let Some(pod) = deployed.pods().first() {
             return Err(CannotBegin(format!(
-                "an operator runs in this cluster already (pod {pod}), and two would work on the \
-                 same resource: use --operator deployed, or scale it to 0 first"
+                "an operator is already running in this cluster (pod {pod}) and would conflict \
+                 with a second one; use --operator deployed, or scale it to 0 first"
             )));
         }
         install_crd(&connection.kube).await?;
@@ -71,7 +70,7 @@ impl Operator {
         }
     }
 
-    /// Which one it is, for people.
+    /// Describes the operator for reports.
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Deployed(operator) => operator.describe(),
@@ -80,7 +79,7 @@ impl Operator {
         }
     }
 
-    /// Kills it; it comes back by itself, as a Deployment's pod does.
+    /// Kills the operator and lets it restart, as a Deployment's pod would.
     pub(crate) async fn kill_once(&self) -> Result<(), WorldFailed> {
         match self {
             Self::Deployed(operator) => operator.kill().await,
@@ -92,7 +91,7 @@ impl Operator {
         }
     }
 
-    /// Kills it, and keeps it from coming back.
+    /// Stops the operator until [`Operator::start`] is called.
     pub(crate) async fn stop(&self) -> Result<(), WorldFailed> {
         match self {
             Self::Deployed(operator) => operator.scale(false).await,
@@ -107,7 +106,7 @@ impl Operator {
         }
     }
 
-    /// Starts it again after [`Operator::stop`].
+    /// Restarts the operator after [`Operator::stop`].
     pub(crate) async fn start(&self) -> Result<(), WorldFailed> {
         let started = match self {
             Self::Deployed(operator) => return operator.scale(true).await,
@@ -115,28 +114,28 @@ impl Operator {
             Self::Program(operator) => operator.boot(),
         };
         started.map_err(|error| WorldFailed::Host {
-            doing: "the operator again".to_owned(),
+            doing: "the operator again after stopping it".to_owned(),
             why: error.to_string(),
         })
     }
 
-    /// Stops its process where it is, or lets it go on.
+    /// Suspends or resumes the operator process. Only a child process supports this.
     pub(crate) async fn pause(&self, paused: bool) -> Result<(), WorldFailed> {
         match self {
             Self::Program(operator) => operator.pause(paused).map_err(|error| WorldFailed::Host {
                 doing: "kill -STOP on the operator".to_owned(),
                 why: error.to_string(),
             }),
-            Self::Deployed(_) | Self::InProcess(_) => Err(lacks(" (with --operator PATH it can)")),
+            Self::Deployed(_) | Self::InProcess(_) => Err(lacks(" (this needs --operator PATH)")),
         }
     }
 
-    /// Whether its calls go over the wire that it was given.
+    /// Whether the operator runs in this process, where its requests can be intercepted.
     pub(crate) fn is_in_process(&self) -> bool {
         matches!(self, Self::InProcess(_))
     }
 
-    /// What it has asked so far, where that is seen.
+    /// Returns the operator's Kubernetes and etcd request counts, which are known only for an in-process operator.
     pub(crate) fn calls(&self) -> Option<Calls> {
         match self {
             Self::InProcess(operator) => Some(operator.calls()),
@@ -144,12 +143,12 @@ impl Operator {
         }
     }
 
-    /// Whether it is dead and comes back in a moment.
+    /// Whether the in-process operator has been killed and not yet restarted.
     pub(crate) fn is_dead(&self) -> bool {
         matches!(self, Self::InProcess(operator) if operator.is_dead())
     }
 
-    /// Addresses of its pods; none when it runs on this machine.
+    /// Returns the IPs of the operator's pods; empty if it runs on this machine.
     pub(crate) fn addresses(&self) -> Vec<IpAddr> {
         match self {
             Self::Deployed(operator) => operator.addresses(),
@@ -157,7 +156,7 @@ impl Operator {
         }
     }
 
-    /// Why it is not running any more, when nobody asked for that.
+    /// Returns a description of the crash if the operator exited unexpectedly.
     pub(crate) fn crashed(&self) -> Option<String> {
         match self {
             Self::Deployed(operator) => operator.crashed(),
@@ -167,7 +166,7 @@ impl Operator {
     }
 }
 
-/// A deployed operator brings its CRD.
+/// Checks that EtcdClusters can be listed. A deployed operator is expected to have installed its CRD.
 async fn served(
     kube: &Client,
     namespace: &str,
@@ -175,7 +174,8 @@ async fn served(
 ) -> Result<(), CannotBegin> {
     let listed =
         cluster_api(kube.clone(), namespace, adapter).list(&ListParams::default().limit(1)).await;
-    let how = adapter.map_or(" `kind-config/deploy` does it; or say --operator in-process", |_| "");
+    let how = adapter
+        .map_or(" Deploy it with `kind-config/deploy`, or pass --operator in-process", |_| "");
     listed.map(drop).map_err(|error| {
         CannotBegin(format!(
             "failed to list EtcdClusters in {namespace}: {}\n  is the operator deployed?{how}",
@@ -208,7 +208,7 @@ async fn install_crd(kube: &Client) -> Result<(), CannotBegin> {
     match timeout(ESTABLISHED, established).await {
         Ok(result) => result.map_err(failed),
         Err(_) => Err(CannotBegin(format!(
-            "failed to install the CRD {name}: the API server does not serve it"
+            "failed to install the CRD {name}: timed out waiting for it to become Established"
         ))),
     }
 }

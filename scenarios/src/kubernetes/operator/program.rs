@@ -1,7 +1,5 @@
-//! An operator program, as a child of this process.
-//!
-//! Owns: the process, its kubeconfig and where its log goes.
-//! Always holds: it ends with the run.
+//! Runs an operator executable as a child process, with a temporary kubeconfig and a log file. It is killed when the
+//! run ends.
 
 use std::{
     fs::File,
@@ -14,7 +12,7 @@ use tempfile::NamedTempFile;
 
 use crate::{kubernetes::connection::Connection, world::CannotBegin};
 
-/// A running operator program.
+/// An operator executable that runs as a child process.
 pub(crate) struct Program {
     path: PathBuf,
     namespace: String,
@@ -51,19 +49,19 @@ impl Program {
 
     pub(super) fn describe(&self) -> String {
         let (path, log) = (self.path.display(), self.log.display());
-        format!("operator {path}, whose log is {log}")
+        format!("operator {path} (log: {log})")
     }
 
     pub(in crate::kubernetes) fn kill(&self) {
         let running = self.running.lock().take();
         if let Some(mut child) = running {
-            // Both fail only when it has ended already.
+            // Both calls fail only if the process has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 
-    /// Starts it, also again.
+    /// Starts or restarts the operator process.
     pub(in crate::kubernetes) fn boot(&self) -> std::io::Result<()> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         let child = Command::new(&self.path)
@@ -87,13 +85,13 @@ impl Program {
         if status.success() {
             return Ok(());
         }
-        Err(std::io::Error::other(format!("kill ended with {status}")))
+        Err(std::io::Error::other(format!("`kill` failed with {status}")))
     }
 
     pub(super) fn crashed(&self) -> Option<String> {
         let mut running = self.running.lock();
         let status = running.as_mut()?.try_wait().ok()??;
         let log = self.log.display();
-        Some(format!("the operator ended with {status}; its log is {log}"))
+        Some(format!("the operator exited with {status}; see its log at {log}"))
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of which losses each request allows.
+//! Tests which write losses each kind of recovery request allows.
 
 use super::*;
 use crate::oracles::ledger::Acknowledged;
@@ -14,7 +14,7 @@ fn requests(kind: Kind, floor: Option<i64>) -> Requests {
     requests
 }
 
-/// The rule that is broken when the writes from `revision` on are lost.
+/// Returns the invariant that is violated if the writes from `revision` on are lost.
 fn broken(requests: &Requests, revision: i64) -> Option<&'static str> {
     let write = Acknowledged { revision, sent: Duration::ZERO };
     let loss = Loss { at: Duration::from_secs(99), count: 1, oldest: write, newest: write };
