@@ -1,8 +1,7 @@
-//! The signals with which somebody asks this program to end.
+//! Graceful shutdown on SIGINT and SIGTERM.
 //!
-//! Owns: hearing SIGINT and SIGTERM, and which of them came first.
-//! Always holds: the first one only asks, so that what was found is written down; whoever asks again
-//! a little later is obeyed at once.
+//! The first signal only sets a flag, so that findings can be saved. Another signal more than a second later exits
+//! immediately.
 
 use std::{
     fmt, io,
@@ -17,16 +16,16 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
-/// Set for a run in real time that is of no use once the command that started it is gone.
+/// Environment variable that tells a real-time run to exit when its parent process does.
 pub(crate) const ENDS_WITH_ITS_PARENT: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 
-/// What a shell adds to the number of a signal that has ended a program.
+/// A shell reports death by a signal as this base plus the signal number.
 const ENDED_BY: u8 = 128;
 
-/// `timeout` signals a program and then its process group, which is one request and not two.
+/// Signals within this period count as one, because `timeout` signals a process and then its process group.
 const ONE_REQUEST: Duration = Duration::from_secs(1);
 
-/// The number of the signal that came first; none is 0.
+/// The number of the first signal received, or 0 if there was none.
 static RECEIVED: AtomicU8 = AtomicU8::new(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +35,7 @@ pub enum StopSignal {
 }
 
 impl StopSignal {
-    /// What a shell reports of a program that this has ended.
+    /// Returns the exit code that a shell reports for a process killed by this signal.
     #[must_use]
     pub fn exit_code(self) -> u8 {
         ENDED_BY + self as u8
@@ -52,17 +51,18 @@ impl fmt::Display for StopSignal {
     }
 }
 
-/// The signal that has asked this program to end, if one has.
+/// Returns the first stop signal that this process received, if any.
 #[must_use]
 pub fn received() -> Option<StopSignal> {
     let number = RECEIVED.load(Ordering::Relaxed);
     [StopSignal::Interrupt, StopSignal::Terminate].into_iter().find(|it| *it as u8 == number)
 }
 
-/// From now on a signal asks, and [`received`] tells.
+/// Installs the signal handlers. Afterwards, [`received`] reports a signal instead of the process being killed.
 ///
 /// # Errors
-/// When the system lets nobody hear signals; they end the program then, as ever.
+///
+/// Fails if the handlers cannot be installed. Signals then keep their default action.
 pub fn listen() -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_io().build()?;
     let inside = runtime.enter();

@@ -1,38 +1,39 @@
-//! Text as people save, type and paste it.
+//! Decodes text files (UTF-8 with or without a BOM, or UTF-16) and normalizes the typographic quotes, spaces and dashes
+//! of pasted text.
 //!
-//! Owns: telling how a text was saved: as UTF-8, with or without a byte-order mark, or as UTF-16; and which
-//! characters word processors and chats put in the place of quotes, blanks and dashes.
-//! Always holds: what cannot be told is refused with its place and a cure, and never guessed; what stands in
-//! plain quotes is meant as it stands.
+//! Invariants: any other encoding is rejected with a line number, never guessed; text inside straight quotes is not
+//! changed.
 
 use std::{fs, io, path::Path};
 
-/// Why a file is no text.
+/// An error reading or decoding a text file.
 #[derive(Debug, thiserror::Error)]
 pub enum NotText {
     /// The file cannot be read.
     #[error(transparent)]
     Unreadable(#[from] io::Error),
-    /// Neither UTF-8 nor UTF-16.
+    /// The file is neither UTF-8 nor UTF-16.
     #[error("line {line} has a character that is not UTF-8: save the file as UTF-8")]
     Encoding {
-        /// The first such line.
+        /// The 1-based number of the first line with invalid bytes.
         line: usize,
     },
 }
 
-/// Reads a file of text.
+/// Reads and decodes a text file.
 ///
 /// # Errors
-/// See [`NotText`].
+///
+/// See [`ReadTextError`].
 pub fn read(path: &Path) -> Result<String, NotText> {
     decode(&fs::read(path)?)
 }
 
-/// The text that these bytes are.
+/// Decodes UTF-8 or UTF-16 bytes and normalizes line endings to `\n`.
 ///
 /// # Errors
-/// [`NotText::Encoding`].
+///
+/// Returns [`ReadTextError::Encoding`] for any other encoding.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     Ok(decoded(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
 }
@@ -46,7 +47,7 @@ fn decoded(bytes: &[u8]) -> Result<String, NotText> {
         [0xef, 0xbb, 0xbf, text @ ..] => utf8(text),
         [0xff, 0xfe, text @ ..] => Ok(utf16(text, u16::from_le_bytes)),
         [0xfe, 0xff, text @ ..] => Ok(utf16(text, u16::from_be_bytes)),
-        // Without a mark the zeros tell: no text of ours has any.
+        // Without a BOM, a zero byte identifies UTF-16: the files never contain NUL characters.
         [first, 0, ..] if *first != 0 => Ok(utf16(bytes, u16::from_le_bytes)),
         [0, second, ..] if *second != 0 => Ok(utf16(bytes, u16::from_be_bytes)),
         text => utf8(text),
@@ -62,7 +63,7 @@ fn utf8(bytes: &[u8]) -> Result<String, NotText> {
     Ok(text.to_owned())
 }
 
-/// Blanks of all kinds, and what nobody sees.
+/// Whether `c` is whitespace or a zero-width character.
 #[must_use]
 pub fn is_blank(c: char) -> bool {
     c.is_whitespace() || is_invisible(c)
@@ -72,7 +73,7 @@ fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
 }
 
-/// The plain quote that this one stands for, if it is a quote.
+/// Returns the ASCII quote that corresponds to `c`, or `None` if `c` is not a quote.
 #[must_use]
 pub fn plain_quote(c: char) -> Option<char> {
     match c {
@@ -82,11 +83,11 @@ pub fn plain_quote(c: char) -> Option<char> {
     }
 }
 
-/// A line for a shell as it was typed: with plain quotes, blanks and dashes, which is all that a shell knows.
+/// Replaces the typographic quotes, spaces and dashes in a pasted shell command with their ASCII forms.
 #[must_use]
 pub fn line_for_shell(line: &str) -> String {
     let mut plain = String::with_capacity(line.len());
-    // The quote that is open, and what closes it besides its plain form.
+    // The open quote, and whether it was typographic (a typographic quote may then close it).
     let mut open: Option<(char, bool)> = None;
     let mut chars = line.chars().peekable();
     while let Some(c) = chars.next() {
@@ -122,7 +123,8 @@ pub fn line_for_shell(line: &str) -> String {
     plain
 }
 
-/// The same of each line by itself: an apostrophe in a comment is no quote that lasts.
+/// Applies [`normalize_shell_line`] to each line separately, so that an apostrophe in a comment does not quote the next
+/// lines.
 #[must_use]
 pub fn lines_for_shell(text: &str) -> String {
     let lines = text.split_inclusive('\n').map(line_for_shell);

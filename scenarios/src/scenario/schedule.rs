@@ -1,8 +1,4 @@
-//! `every 6h` as cron writes it.
-//!
-//! Owns: which spans a schedule can repeat at.
-//! Always holds: the times of a schedule are equally far apart, over hours and days too.
-//! Deliberately does not know: what is done at these times.
+//! Converts an interval such as `every 6h` to a cron schedule.
 
 use chaos::Span;
 
@@ -10,10 +6,11 @@ const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// The schedule that repeats after this span, in cron's five fields.
+/// Returns the five-field cron schedule that repeats at the interval `every`.
 ///
 /// # Errors
-/// When the times would not be equally far apart.
+///
+/// Fails if cron cannot space the runs evenly, including across hour and day boundaries.
 pub fn schedule(every: Span) -> Result<String, String> {
     let millis = u64::try_from(every.duration().as_millis()).unwrap_or(u64::MAX);
     let divides = |unit, whole: u64| whole.is_multiple_of(millis) && millis.is_multiple_of(unit);
@@ -23,7 +20,8 @@ pub fn schedule(every: Span) -> Result<String, String> {
         Ok(format!("*/{} * * * *", millis / MINUTE))
     } else {
         Err(format!(
-            "no schedule repeats every {every}: say a part of an hour or of a day, such as 10m or 6h"
+            "cron cannot repeat every {every}: use an interval that divides an hour or a day \
+             evenly, such as 10m or 6h"
         ))
     }
 }

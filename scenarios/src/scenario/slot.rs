@@ -1,8 +1,4 @@
-//! The values in a sentence: numbers, durations, versions, names.
-//!
-//! Owns: what fills each kind of slot, and what is said of what does not.
-//! Always holds: a value that is accepted can be carried out as it is.
-//! Deliberately does not know: which sentence the slot is in.
+//! Parses and validates the values in a sentence's slots: numbers, durations, versions and names.
 
 use std::fmt;
 
@@ -14,31 +10,31 @@ use crate::{
     inputs::{Yaml, placeholder},
 };
 
-/// Numbers that people spell out.
+/// The number words that a slot accepts in place of digits, indexed by value.
 const NUMBERS: [&str; 11] =
     ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"];
 
-/// A value that filled a slot.
+/// The parsed value of a slot in a sentence pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     Number(u32),
     Seed(u64),
-    /// A length of time.
+    /// A duration.
     Span(Span),
-    /// A version of etcd.
+    /// An etcd version.
     Version(EtcdVersion),
     /// A name or a title.
     Text(String),
     Member(Target),
-    /// Which one of several in a row.
+    /// The position of a call in a sequence, such as `next` or `2nd`.
     Nth(Nth),
-    /// A call of the operator.
+    /// A call that the operator makes to etcd or Kubernetes.
     Call(Call),
     Fault(Fault),
-    /// A condition of the status.
+    /// A status condition type.
     Condition(Condition),
     Truth(bool),
-    /// A kind of object.
+    /// A Kubernetes object kind.
     Kind(own::Kind),
     /// The value of an annotation.
     Quoted(String),
@@ -67,7 +63,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// Words that a slot of this kind takes of these. A duration may have its unit apart: `60 s`.
+/// Returns how many of `words` the slot consumes. A duration may have its unit as a separate word: `60 s`.
 pub(super) fn width(slot: &str, words: &[Word]) -> usize {
     let is_apart = || match words {
         [number, unit, ..] => {
@@ -84,7 +80,7 @@ pub(super) fn width(slot: &str, words: &[Word]) -> usize {
     }
 }
 
-/// The value that the words are, in a slot of this kind.
+/// Parses `words` as a value of the given slot type.
 pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
     let Some(word) = words.first() else {
         return Err(format!("{} is missing", describe(slot)));
@@ -95,7 +91,7 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
     let text = word.text.as_str();
     if word.quoted != matches!(slot, "title" | "value") {
         let how = if word.quoted { "without quotes" } else { "in double quotes" };
-        return Err(format!("{} is written {how}", describe(slot)));
+        return Err(format!("{} must be written {how}", describe(slot)));
     }
     match slot {
         "size" | "ordinal" => number(text, 0, MAX_SIZE),
@@ -132,7 +128,7 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
             "false" => Ok(Value::Truth(false)),
             _ => Err(format!("`{text}` is neither `true` nor `false`")),
         },
-        _ => Err(format!("the table of sentences has an unknown slot `{slot}`")),
+        _ => Err(format!("internal error: a sentence pattern has the unknown slot `{slot}`")),
     }
 }
 
@@ -147,13 +143,13 @@ fn number(text: &str, least: u32, most: u32) -> Result<Value, String> {
     }
 }
 
-/// The cluster and the ordinal in the name of a pod.
+/// Splits a pod name into its cluster name and ordinal.
 pub(super) fn pod(word: &Word) -> Option<(&str, u32)> {
     let (cluster, ordinal) = word.text.rsplit_once('-')?;
     Some((cluster, ordinal.parse().ok().filter(|ordinal| *ordinal <= MAX_SIZE)?))
 }
 
-/// A role without its article, or a pod as every line of output names it.
+/// Parses a fault target written as one word: a role such as `leader`, or a pod name.
 fn in_one_word(word: &Word) -> Option<Target> {
     match word.text.to_ascii_lowercase().as_str() {
         "leader" => Some(Target::Leader),
@@ -176,7 +172,7 @@ fn member(words: &[Word]) -> Result<Value, String> {
         let preferred = member(&words[..2])?;
         let role = Role::ALL.into_iter().find(|role| Value::Member(role.target()) == preferred);
         return role.map(|role| Value::Member(Target::OrAny(role))).ok_or_else(|| {
-            "`or any member` follows `the leader`, `a follower`, `a learner` or `a majority`"
+            "`or any member` must follow `the leader`, `a follower`, `a learner` or `a majority`"
                 .to_owned()
         });
     }
@@ -216,7 +212,10 @@ fn name(text: &str) -> Result<Value, String> {
         && !text.ends_with('-')
         && text.len() <= 45;
     fine.then(|| Value::Text(text.to_owned())).ok_or_else(|| {
-        format!("`{text}` is not a name: a-z, 0-9 and `-`, a letter first, 45 characters at most")
+        format!(
+            "`{text}` is not a valid name: use at most 45 characters from a-z, 0-9 and `-`, \
+             start with a letter, and do not end with `-`"
+        )
     })
 }
 
@@ -230,10 +229,10 @@ fn key(text: &str) -> Result<Value, String> {
 fn title(text: &str) -> Result<Value, String> {
     let fine = !text.trim().is_empty() && text.trim() == text;
     fine.then(|| Value::Text(text.to_owned()))
-        .ok_or_else(|| "a title has at least one character, and no blanks around it".to_owned())
+        .ok_or_else(|| "a title must not be empty, or start or end with whitespace".to_owned())
 }
 
-/// The slot in words.
+/// Describes the value that a slot expects, for error messages.
 pub(super) fn describe(slot: &str) -> &'static str {
     match slot {
         "size" => "a number of members",
@@ -258,8 +257,8 @@ pub(super) fn describe(slot: &str) -> &'static str {
         }
         "peer" => "`the leader`, `a follower`, `a learner`, `member N` or `any member`",
         "nth" => "`next`, `2nd`, `3rd` or the like",
-        "call" => "a call of the operator",
-        "fault" => "what goes wrong",
+        "call" => "an operator call",
+        "fault" => "a fault",
         "condition" => "a condition",
         "truth" => "`true` or `false`",
         "kind" => "a kind of object",

@@ -1,80 +1,79 @@
-//! What makes sense when: how far the story has got while it is read, or made up.
+//! Tracks the expected cluster state while a scenario is parsed or generated, and rejects instructions that are invalid
+//! in that state.
 //!
-//! Owns: what has become of the cluster and of what is around it, and the rules that a single sentence cannot break,
-//! only a sequence of them. Those about an action are in its row.
-//! Always holds: what a rule refuses could never pass in any world.
+//! The rules for a user action are in its definition. Invariants: a rejected sequence could never pass in any world.
 
 use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, Own, Volumes};
 
 const NO_SECOND: &str =
-    "there is no second cluster at this point: `create a second cluster of size 1` comes first";
+    "there is no second cluster at this point: add `create a second cluster of size 1` first";
 
-const NO_TENANT: &str = "there is no EtcdUser at this point: `create an EtcdUser` comes first";
+const NO_TENANT: &str = "there is no EtcdUser at this point: add `create an EtcdUser` first";
 
 const NO_DRILLS: &str =
-    "there are no drills at this point: `schedule backups and drills every 2m` comes first";
+    "no drills are scheduled at this point: add `schedule backups and drills every 2m` first";
 
 const GUEST: &str =
-    "the cluster is a guest of others at this point: `let the others go` comes first";
+    "the cluster still has external members at this point: add `let the others go` first";
 
-/// How far it is with a moment that the user may want back.
+/// A scenario's progress towards a target for point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Moment {
-    /// Every write is to be stored.
+    /// Continuous backup is enabled.
     Followed,
-    /// What there was is noted.
+    /// The cluster's keys were recorded as the restore target.
     Noted,
-    /// It is in the store.
+    /// The backup store covers the restore target.
     Stored,
 }
 
-/// How far the story has got.
+/// The expected state of the cluster at one point in a scenario.
 #[derive(Clone, Debug)]
 pub struct Story {
     cluster: Cluster,
     traffic: bool,
-    /// Wanted members, while the cluster exists.
+    /// Desired member count, or `None` while the cluster does not exist.
     pub size: Option<u32>,
-    /// The smallest wanted size since all was well.
+    /// The smallest desired size since the cluster was last expected to be healthy.
     pub least: u32,
     pub version: EtcdVersion,
-    /// Wanted size of the volumes, in GiB.
+    /// Desired volume size in GiB.
     pub volume: u32,
     created: bool,
-    /// Wanted members of the second cluster, once it exists.
+    /// Desired size of the second EtcdCluster, once it exists.
     pub beside: Option<u32>,
-    /// Members that the user runs himself, once he does.
+    /// Number of external members, once the user has started any.
     pub elsewhere: Option<u32>,
-    /// Those were there first, and have not been told to leave.
+    /// The cluster joined external members, and their removal is not approved yet.
     pub guest: bool,
-    /// The operator leaves the members as they are.
+    /// Reconciliation is paused.
     pub paused: bool,
-    /// A word was written down for later.
+    /// An approval was saved for later use.
     pub noted: bool,
-    /// A backup was asked for.
+    /// A backup was requested.
     pub backed_up: bool,
     /// Backups and drills are scheduled.
     pub has_drills: bool,
-    /// A backup is to take the place of what the cluster has.
+    /// An in-place restore was requested.
     pub goes_back: bool,
-    /// What the user may go back to, once every write is to be stored.
+    /// Progress towards a restore target, once continuous backup is enabled.
     pub moment: Option<Moment>,
-    /// Objects of the user's own.
+    /// Kubernetes objects that the user owns.
     pub own: Vec<Own>,
-    /// Whether an application has keys of its own, once one has had some.
+    /// Whether the EtcdUser exists; `None` if it was never created.
     pub tenant: Option<bool>,
-    /// There may be no more pods than members.
+    /// The number of pods is limited to the number of members.
     pub fits: bool,
-    /// All claims are being deleted; only living pods keep what is behind them.
+    /// All PVCs are being deleted; only running pods keep their volumes alive.
     pub claims_go: bool,
-    /// Somebody else is to sign.
+    /// The cluster's certificates are to be signed by an external issuer.
     pub awaits_signer: bool,
     /// The heading says `unscripted`.
     pub unscripted: bool,
 }
 
 impl Story {
-    /// Before the first step.
+    /// Creates the state before the first step.
     #[must_use]
     pub fn new(cluster: &Cluster, traffic: bool, own: &[Own]) -> Self {
         Self {
@@ -103,10 +102,11 @@ impl Story {
         }
     }
 
-    /// Tells the next instruction.
+    /// Validates the next instruction and applies it to the state.
     ///
     /// # Errors
-    /// When it makes no sense here; the text says why and what would.
+    ///
+    /// Fails if the instruction is invalid at this point. The message says why and how to fix it.
     pub fn tell(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(deed)) => (deed.row.tell)(self, deed),
@@ -121,7 +121,7 @@ impl Story {
         }
     }
 
-    /// The user creates the cluster as the heading has it.
+    /// Records that the user creates the cluster declared in the heading.
     pub(super) fn create(&mut self) -> Result<(), String> {
         self.is_absent()?;
         (self.created, self.has_drills) = (true, false);
@@ -129,7 +129,7 @@ impl Story {
         Ok(())
     }
 
-    /// The spec is as the heading has it.
+    /// Resets the version, volume size and member count to their initial values.
     pub(super) fn be_as_first(&mut self) {
         (self.version, self.volume) = (self.cluster.version, 1);
         self.resize(self.cluster.size);
@@ -140,7 +140,7 @@ impl Story {
         self.least = self.least.min(size);
     }
 
-    /// Whether Kubernetes takes no new pods, or no new volumes.
+    /// Whether Kubernetes rejects new pods or new PVCs.
     #[must_use]
     pub fn refuses(&self) -> bool {
         self.fits || self.own.iter().any(Own::rules)
@@ -155,17 +155,17 @@ impl Story {
         self.created
     }
 
-    /// The wanted size of the cluster, which has to be there.
+    /// Returns the desired size, or an error if the cluster does not exist.
     pub(super) fn exists(&self) -> Result<u32, String> {
         self.size.ok_or_else(|| {
             let what = if self.created { "was deleted before" } else { "is not created yet at" };
-            let cure = if self.created { "" } else { ": `create the cluster` comes first" };
+            let cure = if self.created { "" } else { ": add `create the cluster` first" };
             format!("the cluster {what} this point{cure}")
         })
     }
 
     pub(super) fn is_absent(&self) -> Result<(), String> {
-        let why = || "the cluster exists already at this point".to_owned();
+        let why = || "the cluster already exists at this point".to_owned();
         self.size.is_none().then_some(()).ok_or_else(why)
     }
 
@@ -180,16 +180,17 @@ impl Story {
     }
 
     pub(super) fn has_a_backup(&self) -> Result<(), String> {
-        let why = || "there is no backup: `back up the cluster` comes first".to_owned();
+        let why = || "there is no backup: add `back up the cluster` first".to_owned();
         self.backed_up.then_some(()).ok_or_else(why)
     }
 
     pub(super) fn has_a_moment(&self) -> Result<(), String> {
-        let first = "`note what the cluster has` and `expect what was noted is stored within 5m` come first";
+        let first =
+            "add `note what the cluster has` and `expect what was noted is stored within 5m` first";
         let is_stored = self.moment == Some(Moment::Stored);
         is_stored
             .then_some(())
-            .ok_or_else(|| format!("no moment is known to be in the store: {first}"))
+            .ok_or_else(|| format!("no restore target is known to be in the backup store: {first}"))
     }
 
     pub(super) fn has_a_tenant(&self) -> Result<(), String> {
@@ -202,7 +203,7 @@ impl Story {
                 let size = self.exists_beside()?;
                 if *count != size {
                     return Err(format!(
-                        "the second cluster is wanted at size {size} at this point"
+                        "the second cluster's desired size is {size} at this point"
                     ));
                 }
             }
@@ -217,7 +218,9 @@ impl Story {
                 match (self.tenant, admitted) {
                     (None, _) | (Some(false), true) => return Err(NO_TENANT.to_owned()),
                     (Some(true), false) => {
-                        return Err("the EtcdUser is still there: `delete the EtcdUser`".to_owned());
+                        return Err(
+                            "the EtcdUser still exists: add `delete the EtcdUser` first".to_owned()
+                        );
                     }
                     (Some(true), true) | (Some(false), false) => {}
                 }
@@ -239,20 +242,20 @@ impl Story {
             Expectation::SameData => {
                 if self.exists()? == 0 {
                     return Err(
-                        "there is nobody to compare while the cluster is at size 0".to_owned()
+                        "there are no members to compare while the cluster is at size 0".to_owned()
                     );
                 }
             }
             Expectation::OwnUntouched if self.own.is_empty() => {
-                let why = "the user has nothing of their own at this point";
-                return Err(format!("{why}: `a ConfigMap named NAME exists` comes first"));
+                let why = "the user owns no objects at this point";
+                return Err(format!("{why}: add `a ConfigMap named NAME exists` first"));
             }
             Expectation::OwnUntouched | Expectation::NoViolation => {}
         }
         Ok(())
     }
 
-    /// What has to have been stored, or asked for, before it can be expected.
+    /// Checks that the backup, drill or restore that `expectation` refers to was requested earlier.
     fn expect_data(&mut self, expectation: &Expectation) -> Result<(), String> {
         match expectation {
             Expectation::BackedUp { .. }
@@ -261,7 +264,8 @@ impl Story {
                 if !self.backed_up =>
             {
                 return Err(
-                    "no backup was asked for before this point: `back up the cluster`".to_owned()
+                    "no backup was requested before this point: add `back up the cluster` first"
+                        .to_owned(),
                 );
             }
             Expectation::BackupReadable => self.exists().map(drop)?,
@@ -276,8 +280,11 @@ impl Story {
             Expectation::MomentStored { .. } => {
                 self.exists()?;
                 if self.moment < Some(Moment::Noted) {
-                    return Err("nothing was noted before this point: `note what the cluster has`"
-                        .to_owned());
+                    return Err(
+                        "no restore target was recorded before this point: add `note what the \
+                         cluster has` first"
+                            .to_owned(),
+                    );
                 }
                 self.moment = Some(Moment::Stored);
             }
@@ -287,7 +294,8 @@ impl Story {
             }
             Expectation::Restored { .. } if !self.goes_back => {
                 return Err(
-                    "nobody has asked for that before this point: `restore the cluster in place`"
+                    "no restore was requested before this point: add `restore the cluster in \
+                     place` first"
                         .to_owned(),
                 );
             }
@@ -296,28 +304,33 @@ impl Story {
         Ok(())
     }
 
-    /// The wanted size, if it is this one and nobody else has a part in it.
+    /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
+    /// Returns the size.
     fn may_have(&self, count: u32) -> Result<u32, String> {
         let size = self.exists()?;
         if count != size {
-            return Err(format!("the cluster is wanted at size {size} at this point"));
+            return Err(format!("the cluster's desired size is {size} at this point"));
         }
         if self.paused {
-            return Err("the cluster is paused: `end the pause` comes first".to_owned());
+            return Err("the cluster is paused: add `end the pause` first".to_owned());
         }
         (!self.guest || size == 0).then_some(size).ok_or_else(|| GUEST.to_owned())
     }
 
     fn deleted(&self, volumes: Volumes) -> Result<(), String> {
         if self.size.is_some() || !self.created {
-            return Err("nothing was deleted before this point: `delete the cluster`".to_owned());
+            return Err(
+                "the cluster was not deleted before this point: add `delete the cluster` first"
+                    .to_owned(),
+            );
         }
         match (volumes, self.cluster.volumes) {
             (Volumes::Deleted, Volumes::Kept) => Err("this cluster's volumes are kept: expect \
                 `only volumes are left`, or end the heading with `, volumes deleted with it`"
                 .to_owned()),
             (Volumes::Kept, Volumes::Deleted) => {
-                Err("this cluster's volumes go with it: expect `nothing is left`".to_owned())
+                Err("this cluster's volumes are deleted with it: expect `nothing is left`"
+                    .to_owned())
             }
             _ => Ok(()),
         }
@@ -325,7 +338,9 @@ impl Story {
 
     fn has_clients(&self) -> Result<(), String> {
         if !self.traffic {
-            return Err("nothing is ever written: the file has no `traffic:` line".to_owned());
+            return Err(
+                "this needs client traffic: add a `traffic:` line before the first step".to_owned()
+            );
         }
         Ok(())
     }

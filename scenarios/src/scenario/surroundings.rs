@@ -1,8 +1,4 @@
-//! What is particular about the Kubernetes that a scenario takes place in.
-//!
-//! Owns: where volumes are, which other nodes there are, what others have installed, and what a user has there already.
-//! Always holds: a file that says nothing of it takes place in a plain cluster.
-//! Deliberately does not know: how a world makes it so.
+//! The Kubernetes setup that a scenario declares: volume topology, extra nodes, add-ons and existing objects.
 
 use std::fmt;
 
@@ -13,19 +9,19 @@ use simulator::kubernetes::{
 
 use super::{Environment, Own};
 
-/// The surroundings of a scenario.
+/// The Kubernetes setup that a scenario runs in. The default is a plain cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Surroundings {
     pub places: Places,
-    /// What has a say in which pods there are.
+    /// Installed admission add-ons that modify or reject pods.
     pub installed: Installed,
-    /// Objects of the user's own that are there before the cluster.
+    /// User-owned objects that exist before the cluster is created.
     pub own: Vec<Own>,
     /// The speed, size and configuration of the infrastructure.
     pub environment: Environment,
 }
 
-/// The words for where volumes are; none where every node reaches them.
+/// Returns the sentence for a volume topology, or `None` if every node can mount every volume.
 #[must_use]
 pub fn volumes(reach: Reach) -> Option<&'static str> {
     match reach {
@@ -35,16 +31,16 @@ pub fn volumes(reach: Reach) -> Option<&'static str> {
     }
 }
 
-/// The words for a node that is tainted for the control plane.
+/// The sentence that adds a tainted control plane node.
 pub const CONTROL_PLANE: &str = "a control plane node that takes no pods";
 
-/// The words for a mesh.
+/// The sentence that adds a service mesh.
 pub const MESH: &str = "a mesh adds a container to each new pod";
 
-/// The words for a policy against bare pods.
+/// The sentence that adds an admission policy against bare pods.
 pub const OWNED_PODS_ONLY: &str = "a policy refuses pods without an owner";
 
-/// The words for what is installed, and how it is told.
+/// Returns the sentences for the installed add-ons.
 #[must_use]
 pub fn installed(installed: Installed) -> Vec<&'static str> {
     let all = [(installed.mesh, MESH), (installed.owned_pods_only, OWNED_PODS_ONLY)];

@@ -1,20 +1,19 @@
-//! A version of etcd, such as `3.5.21`, or `v3.5.21` as its releases are called.
-//!
-//! Owns: the forms that people type.
+//! Parses etcd versions, written as `3.5.21` or as the release tag `v3.5.21`.
 
 use operator::version::{EtcdVersion as Supported, SUPPORTED};
 
 use super::EtcdVersion;
 
-/// Reads a version that operators run.
+/// Parses an etcd version that the operator supports.
 ///
 /// # Errors
-/// Says what would be one.
+///
+/// Fails if the version is malformed or unsupported. The message says what is accepted.
 pub fn version(text: &str) -> Result<EtcdVersion, String> {
     let plain = text.trim().trim_start_matches(['v', 'V']);
     let read = plain.parse::<EtcdVersion>().ok();
     let Some(version) = read.filter(|version| version.to_string() == plain) else {
-        return Err(format!("`{text}` is not a version of etcd, like 3.5.21"));
+        return Err(format!("`{text}` is not an etcd version such as 3.5.21"));
     };
     if !plain.parse().is_ok_and(Supported::is_supported) {
         return Err(format!("etcd {plain} is not supported: use a release of {SUPPORTED}"));

@@ -1,7 +1,4 @@
-//! A line as words with their places.
-//!
-//! Owns: what separates words, quoting, comments.
-//! Always holds: each word knows the column where it stands, so that a mistake can be pointed at.
+//! Splits a scenario line into words. Each word keeps its column so that errors can point at it.
 
 use crate::text::{is_blank, plain_quote};
 
@@ -10,29 +7,31 @@ use crate::text::{is_blank, plain_quote};
 pub struct Word {
     /// The text, without quotes.
     pub text: String,
-    /// Whether it stood in quotes.
+    /// Whether the word was in double quotes.
     pub quoted: bool,
-    /// Column of its first character, from 1.
+    /// The 1-based column of the first character.
     pub column: usize,
-    /// Characters that it takes on the line, quotes included.
+    /// Length in characters, including quotes.
     pub length: usize,
 }
 
 /// A quote or a brace that is never closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unclosed {
-    /// Column of the opening quote.
+    /// Column of the opening quote or brace.
     pub column: usize,
-    /// Characters from there to the end of the line.
+    /// Number of characters from `column` to the end of the line.
     pub length: usize,
 }
 
-/// Splits a line into words. Blanks separate; `:` and `,` are words of their own; `#` begins a
-/// comment; text in double quotes is one word, whichever quotes a word processor has made of them. A
-/// number and the unit that is written next to it are two words. A YAML mapping in braces is one word.
+/// Splits a line into words at whitespace.
+///
+/// `:` and `,` are separate words, and `#` starts a comment. Text in straight or curly double quotes is one word, as is
+/// a YAML mapping in braces. A size such as `512MiB` is two words.
 ///
 /// # Errors
-/// When a quote or a brace is not closed.
+///
+/// Fails if a quote or a brace is not closed.
 pub fn words(line: &str) -> Result<Vec<Word>, Unclosed> {
     let chars: Vec<char> = line.chars().collect();
     let mut words = Vec::new();
@@ -58,7 +57,7 @@ pub fn words(line: &str) -> Result<Vec<Word>, Unclosed> {
 fn closing_quote(chars: &[char], open: usize) -> Result<usize, Unclosed> {
     let unclosed = Unclosed { column: open + 1, length: chars.len() - open };
     let after = open + 1;
-    // Others may stand between plain ones.
+    // Curly quotes may appear inside straight quotes.
     let same = chars[after..].iter().position(|c| *c == chars[open]);
     let same = same.filter(|_| chars[open] == '"');
     same.or_else(|| chars[after..].iter().position(|c| is_quote(*c)))
@@ -66,7 +65,7 @@ fn closing_quote(chars: &[char], open: usize) -> Result<usize, Unclosed> {
         .ok_or(unclosed)
 }
 
-/// The end of a YAML mapping in flow style. Braces in its quoted strings do not count.
+/// Returns the index of the brace that closes a flow-style YAML mapping, ignoring braces in quoted strings.
 fn closing_brace(chars: &[char], open: usize) -> Result<usize, Unclosed> {
     let (mut depth, mut quote, mut previous) = (0, None, '{');
     let mut rest = chars.iter().map(|c| plain_quote(*c).unwrap_or(*c)).enumerate().skip(open);
@@ -74,7 +73,7 @@ fn closing_brace(chars: &[char], open: usize) -> Result<usize, Unclosed> {
         match (quote, c) {
             (Some('"'), '\\') => drop(rest.next()),
             (Some(opened), _) if c == opened => quote = None,
-            // An apostrophe inside a plain string starts nothing. Two in a row escape each other.
+            // An apostrophe inside an unquoted YAML scalar does not open a string. `''` is an escaped apostrophe.
             (None, '"' | '\'') if "{[,:'".contains(previous) => quote = Some(c),
             (None, '{') => depth += 1,
             (None, '}') if depth == 1 => return Ok(at),

@@ -1,8 +1,7 @@
-//! What came of a campaign, for people and for machines.
+//! Text, JSON and JUnit reports for `scenarios fuzz`.
 //!
-//! Owns: the text, the JSON document and the JUnit report of `scenarios fuzz`.
-//! Always holds: whatever failed is there with the line that runs it again; a situation that was to
-//! be reached and was not is named; the last line is the verdict.
+//! Invariants: every failure has a command that reproduces it; required situations that were not reached are listed;
+//! the last line is the verdict.
 
 pub(super) mod findings;
 
@@ -24,23 +23,23 @@ use crate::{
     stop_signal::StopSignal,
 };
 
-/// What is said of a campaign that had too little time.
+/// The message for a campaign that ran out of time before any run finished.
 pub(crate) const NOTHING_TESTED: &str =
-    "no run came to its end in that time: nothing was tested; give a longer --for";
+    "no run finished in the given time, so nothing was tested; give a longer --for";
 
-/// A campaign that is over.
+/// The results of a finished fuzz campaign.
 pub struct Campaign<'a> {
     pub tally: &'a Tally,
     pub found: &'a [Found],
     pub known: &'a [KnownCause],
     /// Set for the report of `scenarios merge`.
     pub merged: Option<&'a Merged>,
-    /// Time that it took on the wall.
+    /// Elapsed wall-clock time.
     pub wall: Duration,
-    /// What was asked for.
+    /// The command-line options of the campaign.
     pub options: &'a Fuzz,
     pub verdict: Verdict,
-    /// What has ended it before it was over.
+    /// The signal that stopped the campaign early, if any.
     pub stopped: Option<StopSignal>,
 }
 
@@ -54,20 +53,20 @@ impl Campaign<'_> {
     }
 }
 
-/// Which seeds it has.
+/// Returns the campaign's name, made of its seed range and shard.
 #[must_use]
 pub fn name(options: &Fuzz) -> String {
     let last = options.wanted().map(|wanted| options.seed.saturating_add(wanted - 1));
     format!(
-        "fuzz seeds {} {}, share {}/{}",
+        "fuzz seeds {} {}, shard {}/{}",
         options.seed,
-        last.map_or("and on".to_owned(), |last| format!("to {last}")),
+        last.map_or("and up".to_owned(), |last| format!("to {last}")),
         options.shard.index + 1,
         options.shard.of
     )
 }
 
-/// What was found first, the verdict last.
+/// Renders the text report: findings first, verdict last.
 #[must_use]
 pub fn text(campaign: &Campaign<'_>) -> String {
     let Campaign { tally, options, .. } = campaign;
@@ -82,7 +81,7 @@ pub fn text(campaign: &Campaign<'_>) -> String {
             }
         }
     }
-    // Those that had to be reached are a failure.
+    // With `--until-reached`, a situation that was not reached fails the campaign.
     if options.situations || options.until_reached.is_some() {
         for situation in &missing {
             line(&mut text, format_args!("  not reached: {situation}"));
@@ -99,7 +98,7 @@ pub fn text(campaign: &Campaign<'_>) -> String {
     line(
         &mut text,
         format_args!(
-            "{:.1} simulated days, {} on the wall, {} of CPU time, {:.0} runs per core and minute",
+            "{:.1} simulated days, {} wall time, {} CPU time, {:.0} runs per core-minute",
             tally.days(),
             short(campaign.wall),
             short(Duration::from_millis(tally.cpu_ms)),
@@ -116,7 +115,7 @@ pub fn text(campaign: &Campaign<'_>) -> String {
     text
 }
 
-/// A failure with the line that runs it.
+/// Formats a failed run with the command that reproduces it.
 #[must_use]
 pub fn failure(found: &Found) -> String {
     failure_text(&Failure::of_run(found))
@@ -167,13 +166,14 @@ pub fn document(campaign: &Campaign<'_>) -> Value {
     })
 }
 
-/// A JUnit report: one case for the campaign, and one for each cause. Known causes are skipped cases.
+/// Renders a JUnit report with one test case for the campaign and one per failure cause. Known causes are skipped
+/// cases.
 #[must_use]
 pub fn junit(campaign: &Campaign<'_>) -> String {
     let Campaign { known, wall, options, .. } = campaign;
     let mut cases = String::new();
     let mut problems = campaign.problems();
-    // While the campaign runs, it may still reach what it lacks.
+    // A campaign that is still running may yet reach the missing coverage.
     problems.retain(|_| campaign.verdict != Verdict::Pass);
     if !problems.is_empty() {
         problems.extend(findings::coverage(campaign.tally));

@@ -1,20 +1,18 @@
-//! Score cards, as text and as one page that has them side by side.
-//!
-//! Always holds: each failure has the line that runs it again.
+//! Renders score cards as text and as a side-by-side HTML page. Every failure has a command that reproduces it.
 
 use std::collections::BTreeSet;
 
 use super::markup::escape;
 use crate::card::score::{Aspect, Card, Played};
 
-/// A few words for a run.
+/// Summarizes the outcome of a run in a few words.
 #[must_use]
 pub fn in_short(run: &Played) -> String {
     let end = match (&run.not_judged, run.wrong.contains_key(&Aspect::GetsThere)) {
         (Some(_), _) => "not judged".to_owned(),
-        (None, true) => "does not get there".to_owned(),
+        (None, true) => "does not converge".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
-        (None, false) => format!("{} s, and a fault never came", run.took_ms / 1000),
+        (None, false) => format!("{} s, but a fault was never injected", run.took_ms / 1000),
     };
     let others = run.wrong.keys().filter(|it| **it != Aspect::GetsThere);
     others.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
@@ -22,11 +20,11 @@ pub fn in_short(run: &Played) -> String {
 
 fn findings(run: &Played) -> Vec<(&str, &String)> {
     let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
-    let never_came = run.never_came.iter().map(|fault| ("never came", fault));
+    let never_came = run.never_came.iter().map(|fault| ("not injected", fault));
     wrong.chain(run.not_judged.iter().map(|why| ("not judged", why))).chain(never_came).collect()
 }
 
-/// What went wrong comes first, so that the cards are what stays on the screen.
+/// Renders the cards as text. Failures come first, so that the cards stay on the screen.
 #[must_use]
 pub fn text(cards: &[Card], setting: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
@@ -68,11 +66,10 @@ pub fn page(cards: &[Card], setting: &str) -> String {
         .map(|story| row(story, &|card| cell(card, story)))
         .collect();
     format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>Score cards</title>\n\
-         <style>{STYLE}</style>\n</head>\n<body>\n<h1>Score cards</h1>\n<p>{}</p>\n\
-         <table><thead>{head}</thead>\n{sums}</table>\n<h2>Stories</h2>\n\
-         <table><thead>{head}</thead>\n{stories}</table>\n</body>\n</html>\n",
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
+         name=\"viewport\" content=\"width=device-width\">\n<title>Score \
+         cards</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>Score \
+         cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{stories}</table>\n</body>\n</html>\n",
         escape(setting)
     )
 }

@@ -1,8 +1,5 @@
-//! A page of the repository: which scenarios were last run when, and what came of them.
-//!
-//! Owns: the table.
-//! Always holds: only a run that passed counts as reproduced; every figure is of the run that wrote
-//! the page.
+//! Renders the Markdown page that lists each scenario and the result of its latest run. Only a passing run counts as
+//! reproduced.
 
 use std::{fmt::Write, time::Duration};
 
@@ -13,17 +10,17 @@ use crate::{
     scenario::Scenario,
 };
 
-/// The page for these runs; `as_of` names the state of the code, such as a commit and a date.
+/// Renders the page for these runs. `as_of` identifies the code version, such as a commit and a date.
 #[must_use]
 pub fn page(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
     let passed = runs.iter().filter(|(run, _)| run.verdict == Verdict::Pass);
     let world: Duration = runs.iter().map(|(run, _)| run.took).sum();
     let wall: Duration = runs.iter().map(|(run, _)| run.wall).sum();
     let mut page = format!(
-        "# Corpus\n\nEvery scenario with what it is about, and when it was last reproduced. Written \
-         by `scenarios run --all --page FILE --as-of TEXT`, as of {as_of}: {} of {} passed, {} in \
-         the world, {} on the wall.\n\n| scenario | what it is about | world | etcd | in the world | \
-         on the wall | last reproduced | command |\n|---|---|---|---|---|---|---|---|\n",
+        "# Corpus\n\nEvery scenario, what it tests, and when it was last reproduced. Written by \
+         `scenarios run --all --page FILE --as-of TEXT`, as of {as_of}: {} of {} passed, {} \
+         scenario time, {} wall time.\n\n| scenario | description | world | etcd | scenario time \
+         | wall time | last reproduced | command |\n|---|---|---|---|---|---|---|---|\n",
         passed.count(),
         runs.len(),
         seconds(world),
@@ -36,7 +33,7 @@ pub fn page(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
             Verdict::Pass => as_of.to_owned(),
             other => format!("**{other}**"),
         };
-        // A file of somebody's own is not among those of the repository.
+        // Only built-in scenarios have a file in the repository to link to.
         let name = match text_of(&subject.scenario) {
             Some(_) => format!("[{0}](files/{0}.scenario)", subject.scenario),
             None => subject.scenario.clone(),

@@ -1,7 +1,4 @@
-//! Text for people: what happens while it happens, then the table and the verdict.
-//!
-//! Owns: the layout.
-//! Always holds: the last line of a run reproduces it.
+//! Console output: live events, then the step table, the verdict and the command that reproduces the run.
 
 use super::{Show, paint::Paint, progress::Progress, seconds, short, table::table, took};
 use crate::{
@@ -10,24 +7,24 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Shows runs as text.
+/// Prints runs as text on stdout.
 pub struct Human {
     paint: Paint,
     progress: Progress,
-    /// One line per run: for many seeds.
+    /// Print one line per passing run, for use with many seeds.
     brief: bool,
-    /// Not even that.
+    /// Omit the per-run lines too.
     quiet: bool,
 }
 
 impl Human {
-    /// Text on standard output; `brief` shows one line per run that passes.
+    /// Creates a reporter. With `brief`, it prints one line per passing run.
     #[must_use]
     pub fn new(brief: bool) -> Self {
         Self { paint: Paint::of_stdout(), progress: Progress::on_stderr(), brief, quiet: false }
     }
 
-    /// Only what failed or has tested nothing, and the verdict.
+    /// Creates a reporter that prints only failures, runs that left something untested, and the verdict.
     #[must_use]
     pub fn quiet() -> Self {
         Self { quiet: true, ..Self::new(true) }
@@ -113,7 +110,7 @@ impl Show for Human {
         self.say(&format!("reproduce: {}", report.subject.reproduce));
     }
 
-    /// What failed once more, so that what passed after it does not hide it.
+    /// Repeats the failures at the end, so that later passing runs do not hide them.
     fn conclude(&mut self, reports: &[Report]) {
         if !self.brief {
             return;
@@ -136,7 +133,7 @@ impl Show for Human {
         };
         let known = match reports.iter().filter(|report| report.known.is_some()).count() {
             0 => String::new(),
-            known => format!(", {known} as is known"),
+            known => format!(", {known} known to fail"),
         };
         self.say(&format!("{verdict}  {count} of {} runs failed{known}", reports.len()));
     }
@@ -158,7 +155,7 @@ impl Human {
         let known = report.known.as_ref().map(|known| format!(", known to fail: {known}"));
         let trace = report.trace_hash.as_ref().map(|hash| format!(", trace {hash}"));
         format!(
-            "{painted}  {} in {}, {} on the wall{}{}",
+            "{painted}  {} in {}, {} wall time{}{}",
             report.subject.scenario,
             took(report.took),
             short(report.wall),

@@ -1,7 +1,5 @@
-//! One page over several runs.
-//!
-//! Owns: its table: what failed first, each with a link to its page, and then what passed.
-//! Always holds: it needs no other file to be read, and each failure has the line that runs it again.
+//! Renders a self-contained HTML index of several runs. Failures come first, each with a link to its page and a command
+//! that reproduces it.
 
 use std::fmt::Write;
 
@@ -12,7 +10,7 @@ use super::{
 };
 use crate::report::{Report, Verdict};
 
-/// The page for these runs, each with the address of its own page, if it has one.
+/// Renders the index. Each run comes with the URL of its own page, if it has one.
 #[must_use]
 pub fn page(runs: &[(&Report, Option<&str>)]) -> String {
     let has_failed = |(report, _): &&(&Report, Option<&str>)| report.verdict != Verdict::Pass;
@@ -26,7 +24,7 @@ pub fn page(runs: &[(&Report, Option<&str>)]) -> String {
     html
 }
 
-/// The page of a merged campaign. `link` gives the address of a seed's page, if it has one.
+/// Renders the index of a merged campaign. `link` returns the URL of a seed's page, if it has one.
 pub(crate) fn campaign_page(
     campaign: &Campaign<'_>,
     link: impl Fn(u64) -> Option<String>,
@@ -53,7 +51,7 @@ pub(crate) fn campaign_page(
     html + "</ul>\n</body>\n</html>\n"
 }
 
-/// The start of a page, up to the first row of its table.
+/// Renders the start of the page, up to the first table row.
 fn head(title: &str, passed: bool) -> String {
     let (class, verdict) = if passed { ("pass", "PASS") } else { ("fail", "FAILED") };
     format!(

@@ -1,7 +1,4 @@
-//! One JSON document.
-//!
-//! Owns: its shape around the reports: `{"verdict": ..., "runs": [...]}`.
-//! Always holds: standard output has the document and nothing else.
+//! JSON output: `{"verdict": ..., "runs": [...]}`. Nothing else is written to stdout.
 
 use serde::Serialize;
 
@@ -12,7 +9,7 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Shows progress only; the document is printed at the end, by [`document`].
+/// Shows only progress, on stderr. The caller prints [`render_json`] at the end.
 pub struct Quiet {
     progress: Progress,
 }
@@ -37,7 +34,7 @@ impl Show for Quiet {
     }
 }
 
-/// All runs of one command.
+/// The top-level JSON document, with all runs of one command.
 #[derive(Serialize)]
 struct Document<'a> {
     verdict: Verdict,
@@ -45,10 +42,11 @@ struct Document<'a> {
     runs: &'a [Report],
 }
 
-/// The document for these runs.
+/// Renders the runs as one JSON document.
 ///
 /// # Errors
-/// When a report cannot be written as JSON.
+///
+/// Fails if a report cannot be serialized.
 pub fn document(runs: &[Report]) -> Result<String, serde_json::Error> {
     let verdict = runs.iter().fold(Verdict::Pass, |worst, run| worst.worse(run.counted()));
     serde_json::to_string_pretty(&Document { verdict, exit_code: verdict.exit_code(), runs })

@@ -1,15 +1,13 @@
-//! A JUnit report: a suite per run, a case per step.
+//! JUnit XML output: one test suite per run, one test case per step.
 //!
-//! Owns: the XML, as CI systems read it.
-//! Always holds: a run that did not pass has one failure in it, also when no step failed.
-//! Deliberately does not know: where the report is written to.
+//! Invariants: a run that did not pass has exactly one failure, even if no step failed.
 
 use std::fmt::Write;
 
 use super::markup::escape;
 use crate::report::{Report, Verdict};
 
-/// The report for these runs.
+/// Renders the runs as JUnit XML.
 #[must_use]
 pub fn report(runs: &[Report]) -> String {
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
@@ -28,7 +26,7 @@ fn suite(xml: &mut String, run: &Report) {
     );
     let mut cases = String::new();
     let mut verdict = (run.verdict != Verdict::Pass).then(|| {
-        let reason = run.reason.as_deref().unwrap_or("no reason is known");
+        let reason = run.reason.as_deref().unwrap_or("unknown reason");
         let mut lines = vec![format!("{}: {reason}", run.verdict)];
         lines.extend(run.explanation());
         lines.push(format!("reproduce: {}", subject.reproduce));
@@ -41,7 +39,7 @@ fn suite(xml: &mut String, run: &Report) {
     });
     let failures = usize::from(verdict.is_some());
     for step in &run.steps {
-        // What was violated may have been noticed in a step that itself came to its end.
+        // A violation may be detected during a step that succeeded. The `verdict` case then reports it.
         let failed = step.failed.as_ref().and_then(|_| verdict.take());
         let took = step.wall.as_secs_f64();
         case(&mut cases, &subject.scenario, &step.title, took, failed.as_deref());

@@ -1,9 +1,6 @@
-//! Text inside XML and HTML.
-//!
-//! Owns: the escapes.
-//! Always holds: what is escaped is text to every parser of either, whatever it was before.
+//! Escapes text for XML and HTML.
 
-/// Text as it may stand between tags and in attributes; control characters, which may not, become `?`.
+/// Escapes text for element content and attribute values. Control characters other than newline and tab become `?`.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {

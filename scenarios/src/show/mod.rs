@@ -1,7 +1,6 @@
-//! How runs are shown.
+//! Output formats for scenario runs: text, HTML, JSON and JUnit.
 //!
-//! Owns: the outputs: text and a page with a picture for people, JSON and JUnit for machines.
-//! Always holds: what is shown is in the report; JSON is one document on standard output.
+//! Invariants: all output is derived from the report; JSON is a single document on stdout.
 
 pub mod campaign;
 pub mod card;
@@ -25,21 +24,21 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Something that shows runs while they go.
+/// Displays the progress and results of scenario runs.
 pub trait Show: Send {
     fn begin(&mut self, subject: &Subject, scenario: &Scenario);
 
-    /// Something happened in it.
+    /// Called for each event of the current run.
     fn event(&mut self, event: &Event);
 
-    /// It came to its end.
+    /// Called when a run ends.
     fn end(&mut self, report: &Report);
 
-    /// All of them did.
+    /// Called once after all runs have ended.
     fn conclude(&mut self, _: &[Report]) {}
 }
 
-/// Shows nothing, of a run that goes on beside others.
+/// A reporter that prints nothing, for runs that execute in parallel.
 pub(crate) struct Unseen;
 
 impl Show for Unseen {
@@ -50,12 +49,12 @@ impl Show for Unseen {
     fn end(&mut self, _: &Report) {}
 }
 
-/// Seconds with two digits: `12.34 s`.
+/// Formats a duration as seconds with two decimals: `12.34 s`.
 pub(crate) fn seconds(time: Duration) -> String {
     format!("{:.2} s", time.as_secs_f64())
 }
 
-/// How long something took: as [`seconds`], and from ten minutes on as people say it.
+/// Formats an elapsed time like [`format_seconds`], or with minutes and hours from ten minutes up.
 pub(crate) fn took(time: Duration) -> String {
     let all = time.as_secs();
     let (hours, minutes, left) = (all / 3600, all / 60 % 60, all % 60);
@@ -66,7 +65,7 @@ pub(crate) fn took(time: Duration) -> String {
     }
 }
 
-/// Short times in milliseconds, longer ones in seconds.
+/// Formats a duration in milliseconds if it is under a second, otherwise in seconds.
 pub(crate) fn short(time: Duration) -> String {
     if time < Duration::from_secs(1) {
         format!("{} ms", time.as_millis())

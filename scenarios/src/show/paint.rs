@@ -1,13 +1,10 @@
-//! Colours, where a terminal shows them.
-//!
-//! Owns: the few styles in use, and when they are off.
-//! Always holds: unless colours are asked for, without a terminal that shows them text comes out as it went in.
+//! ANSI colours for terminal output. When colours are off, text is returned unchanged.
 
 use std::{io::IsTerminal, sync::OnceLock};
 
 use clap::ColorChoice;
 
-/// What the command line says, which counts more than the environment.
+/// The colour choice from the command line, which overrides the environment.
 static CHOICE: OnceLock<ColorChoice> = OnceLock::new();
 
 #[derive(Clone, Copy, Debug)]
@@ -16,13 +13,13 @@ pub struct Paint {
 }
 
 impl Paint {
-    /// Decides for the whole process, once.
+    /// Sets the colour choice for the whole process. Only the first call has an effect.
     pub fn choose(choice: ColorChoice) {
         CHOICE.get_or_init(|| choice);
     }
 
-    /// Colours if standard output is a terminal that has them, or somebody asks for them all the
-    /// same, as logs of CI do, and nobody asked for none.
+    /// Enables colours if stdout is a capable terminal, or `FORCE_COLOR` or `CLICOLOR_FORCE` is set, unless `NO_COLOR`
+    /// is set. The command line overrides all of these.
     #[must_use]
     pub fn of_stdout() -> Self {
         let variable = |name| std::env::var(name).unwrap_or_default();
@@ -47,7 +44,7 @@ impl Paint {
         self.with("1", text)
     }
 
-    /// Something of little weight.
+    /// Dims text of low importance.
     #[must_use]
     pub fn dim(self, text: &str) -> String {
         self.with("2", text)

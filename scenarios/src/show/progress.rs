@@ -1,7 +1,4 @@
-//! One line that is overwritten while something is waited for.
-//!
-//! Owns: the last line of the terminal.
-//! Always holds: it is gone before anything else is printed; without a terminal it never appears.
+//! A single-line spinner on stderr. It appears only on a terminal, and is cleared before any other output.
 
 use std::io::{IsTerminal, Write};
 
@@ -14,23 +11,23 @@ pub struct Progress {
     shown: bool,
 }
 
-/// Characters of the line at most, so that it never wraps on a usual terminal.
+/// The maximum length of the progress text, so that it does not wrap on an 80-column terminal.
 const WIDTH: usize = 78;
 
 impl Progress {
-    /// Shown if standard error is a terminal.
+    /// Creates a spinner that is shown only if stderr is a terminal.
     #[must_use]
     pub fn on_stderr() -> Self {
         Self { terminal: std::io::stderr().is_terminal(), turn: 0, shown: false }
     }
 
-    /// Whether there is a terminal to show it on.
+    /// Whether stderr is a terminal, so that the spinner is visible.
     #[must_use]
     pub fn is_seen(&self) -> bool {
         self.terminal
     }
 
-    /// Shows what is waited for.
+    /// Advances the spinner and replaces its text.
     pub fn show(&mut self, text: &str) {
         if !self.terminal {
             return;
@@ -38,12 +35,12 @@ impl Progress {
         self.turn = (self.turn + 1) % TURNS.len();
         let text: String = text.chars().take(WIDTH).collect();
         let mut stderr = std::io::stderr();
-        // A terminal that went away is no reason to stop a run.
+        // A closed terminal must not stop the run.
         let _ = write!(stderr, "\r\x1b[K{} {text}", TURNS[self.turn]).and_then(|()| stderr.flush());
         self.shown = true;
     }
 
-    /// Takes the line away.
+    /// Erases the progress line.
     pub fn clear(&mut self) {
         if std::mem::take(&mut self.shown) {
             let mut stderr = std::io::stderr();

@@ -1,7 +1,5 @@
-//! What came of a commit, as a page of Markdown.
-//!
-//! Owns: the summary that a forge shows beside a build.
-//! Always holds: each failure is there with its reason and the line that runs it again.
+//! Renders the Markdown summary that CI shows for a build. Every failure has its reason and a command that reproduces
+//! it.
 
 use std::fmt::Write;
 
@@ -18,13 +16,14 @@ use crate::{
 pub fn page(reports: &[Report], found: &[Found], stories: u64) -> String {
     let suite = Suite::of(reports);
     let (count, of, new) = (suite.failed.len(), suite.runs, found.len());
-    let mut page =
-        format!("### {count} of {of} scenarios and {new} of {stories} stories failed\n\n");
+    let mut page = format!(
+        "### {count} of {of} scenarios and {new} of {stories} generated scenarios failed\n\n"
+    );
     page.extend(findings::failures(&suite.failed, found).iter().map(entry));
     page + &known_scenarios(&suite)
 }
 
-/// The summary of a merged campaign.
+/// Renders the Markdown summary of a merged campaign.
 pub(crate) fn campaign_page(campaign: &Campaign<'_>) -> String {
     let verdict = if campaign.verdict == Verdict::Pass { "PASS" } else { "FAILED" };
     let mut page = format!("### {verdict}: {}\n\n", campaign.headline());
@@ -33,7 +32,7 @@ pub(crate) fn campaign_page(campaign: &Campaign<'_>) -> String {
     page + &notes(campaign)
 }
 
-/// The problems, known causes and coverage of a campaign, which follow its failures.
+/// Renders a campaign's problems, known causes and coverage, which follow its failures.
 pub(crate) fn notes(campaign: &Campaign<'_>) -> String {
     let problems = campaign.problems().into_iter().map(|it| format!("**{}**\n\n", plain(&it)));
     let known = campaign.known.iter().map(findings::known_cause);
@@ -44,7 +43,7 @@ pub(crate) fn notes(campaign: &Campaign<'_>) -> String {
 fn known_scenarios(suite: &Suite) -> String {
     match suite.known {
         0 => String::new(),
-        known => format!("{known} more fail as is known.\n\n"),
+        known => format!("{known} more are known failures.\n\n"),
     }
 }
 
@@ -58,14 +57,14 @@ fn entry(failure: &Failure) -> String {
     entry + &code_block(reproduce)
 }
 
-/// One line in a fence that is longer than any run of backticks in it.
+/// Puts `text` on one line in a code fence that is longer than any run of backticks in it.
 fn code_block(text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or_default();
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}\n{}\n{fence}\n\n", text.replace(char::is_control, " "))
 }
 
-/// The text on one line, escaped so that none of it is read as Markdown or HTML.
+/// Puts `text` on one line and escapes it so that none of it is read as Markdown or HTML.
 fn plain(text: &str) -> String {
     let mut escaped = String::new();
     for c in text.replace(char::is_control, " ").trim().chars() {
@@ -73,7 +72,7 @@ fn plain(text: &str) -> String {
             '<' => escaped.push_str("&lt;"),
             '&' => escaped.push_str("&amp;"),
             '\\' | '`' | '*' | '_' | '[' | ']' | '~' | '|' | '#' | '$' => escaped.extend(['\\', c]),
-            // These begin a quotation, a list or a rule.
+            // At the start of a line, these open a block quote, a list or a horizontal rule.
             '>' | '-' | '+' if escaped.is_empty() => escaped.extend(['\\', c]),
             c => escaped.push(c),
         }
@@ -105,9 +104,9 @@ mod tests {
     fn a_cause_has_one_entry_with_its_reason_its_seeds_and_its_command() {
         let mut found = [7, 8].map(|seed| Found::sample(seed, "a <b>\nc"));
         found[0].attempt.explanation = vec!["rule: d".to_owned()];
-        let expected = "### 0 of 0 scenarios and 2 of 9 stories failed\n\n**seed 7**: safety: a \
-                        &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n\
-                        ```\nscenarios run x\n```\n\n";
+        let expected = "### 0 of 0 scenarios and 2 of 9 generated scenarios failed\n\n**seed 7**: safety: \
+             a &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n```\nscenarios \
+             run x\n```\n\n";
         assert_eq!(page(&[], &found, 9), expected);
     }
 }

@@ -1,14 +1,11 @@
-//! The table of steps.
-//!
-//! Owns: its columns, and which calls count as changing something.
-//! Always holds: columns line up whatever is in them.
+//! Formats the table of a run's steps, with their durations and API and etcd call counts.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use super::short;
 use crate::{report::StepReport, world::Calls};
 
-/// Verbs and methods that only look.
+/// Kubernetes verbs and etcd methods that do not modify anything.
 const READS: [&str; 13] = [
     "get",
     "list",
@@ -40,7 +37,7 @@ fn counted(calls: Option<&BTreeMap<String, u64>>) -> String {
     })
 }
 
-/// The table, one line each, with a line of sums.
+/// Returns the lines of the aligned table: a heading, one row per step, and the totals.
 #[must_use]
 pub fn table(world: &str, steps: &[StepReport]) -> Vec<String> {
     let time = if world == "sim" { "simulated" } else { "time" };

@@ -1,7 +1,6 @@
-//! What a user writes and sees, where an adapter stands between.
+//! Translates manifests, patches and observations for a third-party operator, using its adapter.
 //!
-//! Owns: which field of ours is which placeholder, and where clients go when no Service is named.
-//! Always holds: rules of our own design judge nobody else.
+//! Invariants: rules specific to this project's operator are not applied to other operators.
 
 use chaos::Observation;
 use kube::api::{Patch, PatchParams};
@@ -14,7 +13,7 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// Where our spec has what can be changed.
+/// The JSON pointer into the EtcdCluster spec for each kind of change.
 const FIELDS: [(Change, &str); 5] = [
     (Change::Size, "/size"),
     (Change::Version, "/version"),
@@ -24,7 +23,8 @@ const FIELDS: [(Change, &str); 5] = [
 ];
 
 impl User {
-    /// An API server drops a misspelt field without a word, and a change that changes nothing is soon done.
+    /// Dry-runs the adapter's manifests with strict validation. Otherwise the API server would drop a misspelt field
+    /// silently, and the change would pass without effect.
     pub(super) async fn has_the_adapters_fields(&self, cluster: &Cluster, created: &Value) -> Done {
         let Some(adapter) = self.world.adapter() else { return Ok(()) };
         let examples = [
@@ -54,7 +54,7 @@ impl User {
     }
 }
 
-/// What says the same as this manifest of ours.
+/// Translates an EtcdCluster manifest into the adapter's equivalent.
 pub(super) fn manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {
     let (name, spec) = (&ours["metadata"]["name"], &ours["spec"]);
     let mut manifest = adapter.create.filled(&[
@@ -72,7 +72,7 @@ pub(super) fn manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {
     manifest
 }
 
-/// What says the same as this change of our spec, if anything does.
+/// Translates an EtcdCluster spec patch, or returns `None` if the adapter has no equivalent.
 pub(super) fn patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
     let (change, value) =
         FIELDS.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
@@ -84,7 +84,8 @@ pub(super) fn patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value
     )
 }
 
-/// A look, with the address of each of its pods.
+/// Adjusts an observation for a third-party operator. If the endpoint has no host, uses the best of the pod
+/// `addresses`.
 pub(super) fn seen(
     mut look: Observation,
     way: Option<WayIn>,
@@ -92,7 +93,7 @@ pub(super) fn seen(
 ) -> Seen {
     look.forbidden_acts.clear();
     if let Some(resource) = &look.resource {
-        // Where the user asks for nothing, the operator's defaults are right.
+        // If the spec sets no value, accept the operator's default.
         for pod in &mut look.pods {
             pod.memory_limit.take_if(|_| resource.memory_limit.is_none());
             pod.volume_size.take_if(|_| resource.volume_size.is_none());
@@ -105,7 +106,7 @@ pub(super) fn seen(
     (look, way)
 }
 
-/// Where a client that knows all pods ends up.
+/// Returns the address of a ready pod, preferring one that serves linearizable reads and is not terminating.
 fn best_address(look: &Observation, addresses: &[Option<String>]) -> Option<String> {
     let ready = look.pods.iter().zip(addresses).filter(|(pod, _)| pod.ready);
     let best = ready.min_by_key(|(pod, _)| {

@@ -1,4 +1,4 @@
-//! A user who runs the commands that the conditions recommend.
+//! Runs the commands that the status conditions recommend, as a user would.
 
 use chaos::observation::Resource;
 use kube::api::DeleteParams;
@@ -22,12 +22,12 @@ impl User {
         Ok(())
     }
 
-    /// The advice that the user runs at this moment, if any.
+    /// Returns the recommended command that the user should run now, if any.
     pub(crate) fn due_advice(&self, resource: &Resource) -> Option<Advice> {
         self.advice.lock().due(resource, self.elapsed())
     }
 
-    /// `kubectl delete KIND NAME`, for the kinds that conditions name.
+    /// Deletes a pod or PVC, like `kubectl delete KIND NAME`.
     pub(crate) async fn delete_object(&self, kind: &str, name: &str) -> Done {
         let doing = format!("delete {kind} {name}");
         let kind = match kind {

@@ -1,8 +1,7 @@
-//! Backups that the user asks for, and what has to be in them.
+//! Requests backups and restores, and checks their contents.
 //!
-//! Owns: the volume that they are stored on, and the key that tells one from the next.
-//! Always holds: the key is acknowledged before the backup is asked for, so a backup without it lacks what was
-//! acknowledged.
+//! Invariants: a marker key is acknowledged before each backup is requested, so a backup without it has lost an
+//! acknowledged write.
 
 use std::time::Duration;
 
@@ -17,29 +16,29 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Cluster, User, failed};
 use crate::world::WorldFailed;
 
-/// Name of the volume claim that is the store, and of nothing else.
+/// The name of the PVC that stores backups. No other object uses this name.
 pub(crate) const STORE: &str = "backups";
 
-/// What is written before a backup is asked for.
+/// The key that is written before each backup is requested.
 const KEY: &str = "scenarios/backed-up";
 
-/// Clients may be without a leader for a moment.
+/// How long an etcd request is retried, since the cluster may briefly have no leader.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(60);
 const TRY_WITHIN: Duration = Duration::from_secs(3);
 
-/// The backup that was asked for last.
+/// A backup that the user requested.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
     name: String,
-    /// The value that the key had.
+    /// The value of the marker key when the backup was requested.
     content: String,
 }
 
-/// A cluster that is to make room for a backup.
+/// A cluster for which an in-place restore was requested.
 #[derive(Clone, Debug)]
 pub(super) struct MakesRoom {
     name: String,
-    /// The ID that it had.
+    /// The cluster ID before the restore.
     id: String,
 }
 
@@ -64,7 +63,7 @@ pub(super) async fn create(
 }
 
 impl User {
-    /// The volume that backups are stored on, if it is not there yet.
+    /// Creates the PVC for backups unless it exists.
     pub(super) async fn make_store(&self) -> Result<(), WorldFailed> {
         let claim = json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": STORE},
@@ -77,7 +76,7 @@ impl User {
         create(&claims, claim, "create a volume for backups").await
     }
 
-    /// Has the cluster backed up on schedule, and the latest backup proven as often.
+    /// Enables backups and drills (restore tests) on the same cron schedule.
     pub(crate) async fn schedule_backups(
         &self,
         cluster: &Cluster,
@@ -95,7 +94,7 @@ impl User {
         patched.map(drop).map_err(|error| failed("patch the EtcdCluster", error))
     }
 
-    /// Writes down what is to be in the backup, then asks for it.
+    /// Writes the marker key, then creates an EtcdBackup.
     pub(crate) async fn back_up(&self, cluster: &Cluster) -> Result<(), WorldFailed> {
         self.make_store().await?;
         let content = self.world.clock().elapsed().as_millis().to_string();
@@ -112,14 +111,14 @@ impl User {
         Ok(())
     }
 
-    /// What a client has spoilt is to be as it was: the user follows the manual.
+    /// Overwrites the marker key, then requests an in-place restore of the latest backup.
     pub(crate) async fn go_back(&self, cluster: &Cluster) -> Result<(), WorldFailed> {
         let backup = self.asked.lock().clone().map(|asked| asked.name);
         self.with_etcd(async |client| client.put(KEY, "spoilt", None).await.map(drop)).await?;
         self.ask_to_go_back(&cluster.name, &backup.unwrap_or_default()).await
     }
 
-    /// Has the cluster replaced by a backup, or by what it was at a revision.
+    /// Sets the `restore` annotation. `to` is a backup name or `@REVISION`.
     pub(super) async fn ask_to_go_back(&self, name: &str, to: &str) -> Result<(), WorldFailed> {
         let id = self.cluster_id(name).await?;
         self.annotate(name, "etcd.etcd.io/restore", Some(format!("{id}/{to}"))).await?;
@@ -127,13 +126,13 @@ impl User {
         Ok(())
     }
 
-    /// What keeps the backup from having taken the cluster's place.
+    /// Returns why the requested restore is not complete yet, or `None` if it is.
     pub(crate) async fn missing_from_restore(&self) -> Result<Option<String>, WorldFailed> {
         let Some(MakesRoom { name, id }) = self.makes_room.lock().clone() else {
             return Ok(None);
         };
         let now = self.cluster_id(&name).await?;
-        Ok((now == id).then(|| format!("the cluster still is {id}")))
+        Ok((now == id).then(|| format!("the cluster ID is still {id}")))
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> Result<String, WorldFailed> {
@@ -147,33 +146,37 @@ impl User {
         api(self.world.kube(), &self.namespace, "etcd.etcd.io", kind)
     }
 
-    /// What `spec.bootstrap` says of a cluster that begins with the last backup.
+    /// Returns the `spec.bootstrap` that restores the latest requested backup.
     pub(crate) fn bootstrap(&self) -> Option<Value> {
         let asked = self.asked.lock().clone()?;
         Some(json!({"restore": {"backupRef": {"name": asked.name}}}))
     }
 
-    /// What it says of one that begins with the last write that is in the store.
+    /// Returns the `spec.bootstrap` that restores the last write in the backup store.
     pub(crate) fn bootstrap_from_log(&self, cluster: &str) -> Value {
         let of = format!("{}/{cluster}", self.namespace);
         json!({"restore": {"cluster": of, "store": {"volume": {"claimName": STORE}}}})
     }
 
-    /// What the backup that was asked for last still lacks.
+    /// Returns why the latest requested backup is not complete yet, or `None` if it is.
     pub(crate) async fn missing_from_backup(&self) -> Result<Option<String>, WorldFailed> {
         let Some(asked) = self.asked.lock().clone() else {
-            return Ok(Some("no backup was asked for".to_owned()));
+            return Ok(Some("no backup was requested".to_owned()));
         };
         let backups = self.etcd_objects("EtcdBackup");
         let found = backups.get(&asked.name).await;
         let found = found.map_err(|error| failed("read the EtcdBackup", error))?;
         let status = &found.data["status"];
         let text = |field: &str| status[field].as_str().unwrap_or("none").to_owned();
-        let lacks = format!("its phase is {}, its message: {}", text("phase"), text("message"));
+        let lacks = format!(
+            "the EtcdBackup is in phase {} with the message: {}",
+            text("phase"),
+            text("message")
+        );
         Ok((status["phase"] != "Completed").then_some(lacks))
     }
 
-    /// What the cluster lacks of the last backup.
+    /// Returns a message if the marker key differs from its value in the latest backup.
     pub(crate) async fn missing_from_cluster(&self) -> Result<Option<String>, WorldFailed> {
         let expected = self.asked.lock().clone().map(|asked| asked.content);
         let read = async |client: &mut Etcd| {
@@ -185,11 +188,11 @@ impl User {
         Ok((found != expected).then(|| {
             let found = found.as_deref().unwrap_or("nothing").to_owned();
             let expected = expected.as_deref().unwrap_or("nothing");
-            format!("{KEY} is {found}, and was {expected} before the backup was asked for")
+            format!("{KEY} is {found}, but was {expected} when the backup was requested")
         }))
     }
 
-    /// Asks etcd as clients do, until it answers.
+    /// Runs `ask` on a new etcd client, retrying until it succeeds or `RETRY_TIMEOUT` passes.
     pub(super) async fn with_etcd<T>(
         &self,
         ask: impl AsyncFn(&mut Etcd) -> Result<T, etcd_client::Error>,
@@ -204,13 +207,13 @@ impl User {
             let why = match timeout(TRY_WITHIN, once).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(why)) => why,
-                Err(_) => format!("no answer within {TRY_WITHIN:?}"),
+                Err(_) => format!("no response within {TRY_WITHIN:?}"),
             };
             if began.elapsed() >= WRITTEN_WITHIN {
                 return Err(WorldFailed::Etcd(why));
             }
             sleep(Duration::from_millis(250)).await;
-            // It may serve in another way by now.
+            // The endpoint may have changed, for example to TLS.
             self.look_up_endpoint().await?;
         }
     }

@@ -1,8 +1,4 @@
-//! What EtcdBackups say of themselves.
-//!
-//! Owns: reading them, with what their annotations promise.
-//! Always holds: one that does not say that it is complete has nothing yet.
-//! Deliberately does not know: whether that is true; see the invariants of the `chaos` crate.
+//! Reads the status and annotations of EtcdBackups. The invariants in the `chaos` crate check whether they are true.
 
 use std::sync::Arc;
 
@@ -14,12 +10,12 @@ use simulator::{etcd::Disk, kubernetes::api::resource::PERSISTENT_VOLUME_CLAIMS}
 use super::{User, backups::STORE, failed, files::has_file};
 use crate::world::{NAMESPACE, WorldFailed};
 
-/// On a backup that is made before another one takes the place of what the cluster has: that cluster's ID, and the
-/// other backup.
+/// Annotation on the backup taken before an in-place restore. It holds the old cluster ID and the backup being
+/// restored.
 const BEFORE_RESTORE: &str = "etcd.etcd.io/before-restore";
 
 impl User {
-    /// The EtcdBackups of a cluster.
+    /// Returns the EtcdBackups of a cluster.
     pub(super) async fn see_backups(&self, cluster: &str) -> Result<Vec<Backup>, WorldFailed> {
         if self.world.adapter().is_some() {
             return Ok(Vec::new());
@@ -36,7 +32,7 @@ impl User {
         let backups = self.etcd_objects("EtcdBackup");
         let found = match backups.list(&ListParams::default()).await {
             Ok(found) => found.items,
-            // A release without backups.
+            // This operator release has no EtcdBackup CRD.
             Err(Error::Api(status)) if status.code == 404 => Vec::new(),
             Err(error) => return Err(failed("list the EtcdBackups", error)),
         };
@@ -65,7 +61,7 @@ impl User {
         }
     }
 
-    /// The EtcdBackups as the API server has them at this moment; `None` where one has to ask for them.
+    /// Reads the EtcdBackups directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
     fn stored_backups(&self) -> Option<Vec<Arc<Value>>> {
         self.world.kubernetes()?.with_api(|api| {
             let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdBackup")?;
@@ -73,7 +69,7 @@ impl User {
         })
     }
 
-    /// Whether one is being made at this moment.
+    /// Whether any backup is in progress.
     pub(super) fn makes_a_backup(&self) -> bool {
         let has_ended = |it: &Arc<Value>| {
             let phase = it["status"]["phase"].as_str().unwrap_or_default();
@@ -82,13 +78,13 @@ impl User {
         self.stored_backups().is_some_and(|all| !all.iter().all(has_ended))
     }
 
-    /// Whether the store has the snapshot that is said to be there; `None` where nobody can look.
+    /// Whether the snapshot at `location` exists, or `None` if the store cannot be inspected.
     fn is_stored(&self, location: &str) -> Option<bool> {
         let path = location.strip_prefix(&format!("pvc://{STORE}/"))?;
         Some(has_file(&self.volume_of_backups()?, path))
     }
 
-    /// Where the user has backups stored, if that is in reach.
+    /// Returns the simulated disk behind the backup PVC, if there is one.
     pub(super) fn volume_of_backups(&self) -> Option<Disk> {
         let (kubernetes, pods) = (self.world.kubernetes()?, self.world.pods()?);
         let claims = &PERSISTENT_VOLUME_CLAIMS;

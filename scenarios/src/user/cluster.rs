@@ -1,4 +1,4 @@
-//! The cluster that a user wants.
+//! The cluster that a scenario's heading declares.
 
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
@@ -6,32 +6,32 @@ use simulator::etcd::Version as EtcdVersion;
 /// etcd's default quota.
 const ETCD_QUOTA: i64 = 2 << 30;
 
-/// The cluster as the user first writes it.
+/// The initial settings of a scenario's EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// Name of the resource.
+    /// The name of the EtcdCluster.
     pub name: String,
     pub size: u32,
-    /// Version of etcd; the command line can ask for another one.
+    /// The etcd version. The command line can override it.
     pub version: EtcdVersion,
-    /// What becomes of its volumes when it is deleted.
+    /// Whether the volumes are kept when the cluster is deleted.
     pub volumes: Volumes,
-    /// Whether clients connect over TLS from the beginning.
+    /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether its databases may grow as its volumes allow. Else the user asks for the 2 GiB that etcd has by default.
+    /// Whether the database quota follows the volume size. Otherwise the spec sets etcd's default of 2 GiB.
     pub quota_follows: bool,
 }
 
-/// What becomes of volumes when their cluster is deleted.
+/// Whether a cluster's volumes are kept or deleted when the cluster is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Volumes {
     Kept,
-    /// They go with the cluster.
+    /// The volumes are deleted with the cluster.
     Deleted,
 }
 
 impl Cluster {
-    /// The spec of its manifest.
+    /// Returns the EtcdCluster `spec` as JSON.
     pub(crate) fn spec(&self) -> Value {
         let retention = match self.volumes {
             Volumes::Kept => "Retain",
@@ -51,8 +51,8 @@ impl Cluster {
         spec
     }
 
-    /// A second cluster beside this one, with so many members. Its name begins with that of the first, as names in
-    /// one namespace do.
+    /// Returns a second cluster with `size` members. Its name starts with this cluster's, as is common within a
+    /// namespace.
     #[must_use]
     pub fn beside(&self, size: u32) -> Self {
         Self {
@@ -66,7 +66,7 @@ impl Cluster {
     }
 }
 
-/// The name of the cluster beside the one of this name.
+/// Returns the name of the second cluster, given the name of the first.
 pub(crate) fn beside(name: &str) -> String {
     format!("{name}-beside")
 }

@@ -1,9 +1,7 @@
-//! Edits by hand of what the operator looks after.
+//! Manual edits, as with kubectl, of the objects that the operator manages.
 //!
-//! Owns: finding the objects that belong to a cluster, and editing them as kubectl does.
-//! Always holds: an object belongs to a cluster by its owner, not by names or labels that are the
-//! operator's business; where none is found to edit, that is an error.
-//! Deliberately does not know: what the operator makes of it.
+//! Invariants: objects are selected by owner reference, not by the operator's names or labels; finding none is an
+//! error.
 
 use kube::{
     Api, Client,
@@ -20,7 +18,7 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// Group, version, kind, plural.
+/// A Kubernetes resource type as `(group, version, kind, plural)`.
 pub(crate) type Kind = (&'static str, &'static str, &'static str, &'static str);
 
 pub(crate) const STATEFUL_SETS: Kind = ("apps", "v1", "StatefulSet", "statefulsets");
@@ -33,7 +31,7 @@ pub(super) const LIMITS: Kind = ("", "v1", "LimitRange", "limitranges");
 pub(crate) const BUDGETS: Kind = ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets");
 
 impl User {
-    /// Deletes the objects of a kind that the cluster owns, or changes them.
+    /// Patches every object of `kind` that the cluster owns, or deletes them if `patch` is `None`.
     pub(crate) async fn edit(
         &self,
         cluster: &Cluster,
@@ -56,15 +54,15 @@ impl User {
         Ok(())
     }
 
-    /// The one that the operator's documentation names.
+    /// Deletes the cluster's CA Secret, `<cluster>-ca`.
     pub(crate) async fn delete_authority(&self, cluster: &str) -> Done {
         let secrets = api(self.world.kube(), &self.namespace, SECRETS);
         let deleted = secrets.delete(&format!("{cluster}-ca"), &DeleteParams::default()).await;
-        let doing = "delete the Secret of the certificate authority";
+        let doing = "delete the CA Secret";
         deleted.map(drop).map_err(|error| failed(doing, error))
     }
 
-    /// Those that the cluster's pods use, whoever owns them.
+    /// Deletes the PVCs that the cluster's pods use, regardless of their owner.
     pub(crate) async fn delete_claims(&self, cluster: &str) -> Done {
         let (kube, namespace) = (self.world.kube(), self.namespace.as_str());
         for (pod, _) in pods::read(kube.clone(), namespace, cluster, self.world.adapter()).await? {
@@ -81,7 +79,7 @@ pub(super) fn api(kube: Client, namespace: &str, kind: Kind) -> Api<DynamicObjec
     Api::namespaced_with(kube, namespace, &resource)
 }
 
-/// Names of the objects whose owner is the cluster.
+/// Returns the names of the objects that the cluster owns. Fails if there are none.
 async fn owned(
     api: &Api<DynamicObject>,
     (kind, cluster): (&str, &str),
@@ -101,7 +99,7 @@ async fn owned(
     if names.is_empty() {
         return Err(WorldFailed::Kubernetes {
             doing: doing.to_owned(),
-            why: "the cluster owns none".to_owned(),
+            why: "the cluster owns no object of this kind".to_owned(),
         });
     }
     Ok(names)

@@ -1,8 +1,8 @@
-//! An etcd that the user runs in a StatefulSet of his own.
+//! External etcd members that the user runs in a StatefulSet, without an operator: bootstrapping them, adding them to a
+//! cluster, and removing them.
 //!
-//! Owns: how people begin one, add its members to another cluster by hand, and give it up.
-//! Always holds: no operator has a part in it, and clients know its address beside that of the EtcdCluster.
-//! Deliberately does not know: when any of that makes sense; see [`Story`](crate::scenario::story::Story).
+//! Clients use their address in addition to the EtcdCluster's. [`ScenarioState`](crate::scenario::story::Story) checks
+//! when these actions are valid.
 
 use std::time::Duration;
 
@@ -24,17 +24,17 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// Name of the StatefulSet, and of the Service by which its members and clients find it.
+/// The name of the external members' StatefulSet and Service.
 pub(super) const NAME: &str = "elsewhere";
 
-/// The first release with that flag.
+/// The first etcd release with the `--max-learners` flag.
 const SINCE_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
 /// The time that the operator gets to notice members that were added by hand.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {
-    /// Begins a cluster there, and waits until it serves.
+    /// Bootstraps an external etcd cluster and waits until it serves requests.
     pub(crate) async fn run_elsewhere(&self, cluster: &Cluster, size: u32) -> Done {
         let members =
             (0..size).map(|ordinal| format!("{NAME}-{ordinal}={}", self.peer_url(ordinal)));
@@ -43,20 +43,20 @@ impl User {
         self.with_etcd(async |client| client.get("scenarios/elsewhere", None).await.map(drop)).await
     }
 
-    /// An EtcdCluster that joins it.
+    /// Creates an EtcdCluster that joins the external cluster.
     pub(crate) async fn join_elsewhere(&self, cluster: &Cluster) -> Done {
         let endpoint = format!("http://{}:{CLIENT_PORT}", self.host());
         self.create(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await
     }
 
-    /// Has its members leave, by the word that the status asks for. Nobody starts them anew from then on.
+    /// Orphans the external members' pods so that they are not recreated, then approves their removal.
     pub(crate) async fn leave_elsewhere(&self, cluster: &str) -> Done {
         self.orphan_external_members().await?;
         self.approve(cluster).await
     }
 
-    /// Does what the advice to set this annotation asks for first: external members must not start again after their
-    /// removal, and must not run at all after a quorum recovery or a restore.
+    /// Performs the steps that the status advises before setting `annotation`: external members must not restart after
+    /// their removal, and must not run at all after a quorum recovery or a restore.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> Done {
         match annotation {
             _ if !self.endpoint.is_also_elsewhere() => Ok(()),
@@ -77,10 +77,11 @@ impl User {
     async fn orphan_external_members(&self) -> Done {
         let sets = api(self.world.kube(), &self.namespace, STATEFUL_SETS);
         let deleted = sets.delete(NAME, &DeleteParams::orphan()).await;
-        unless_gone(deleted.map(drop)).map_err(|error| failed("delete the old StatefulSet", error))
+        unless_gone(deleted.map(drop))
+            .map_err(|error| failed("delete the external members' StatefulSet", error))
     }
 
-    /// Adds members there to the cluster, one after the other.
+    /// Adds external members to the cluster one at a time, each as a learner that is then promoted.
     pub(crate) async fn add_elsewhere(&self, cluster: &Cluster, size: u32) -> Done {
         for ordinal in 0..size {
             let url = self.peer_url(ordinal);
@@ -106,12 +107,12 @@ impl User {
             sleep(Duration::from_secs(1)).await;
         }
         Err(WorldFailed::Kubernetes {
-            doing: "see the external members in status.members".to_owned(),
+            doing: "find the external members in status.members".to_owned(),
             why: format!("they are not listed as voters after {STATUS_TIMEOUT:?}"),
         })
     }
 
-    /// Its pods, once there are some.
+    /// Returns the external members' pods, if any.
     pub(super) async fn read_elsewhere(&self) -> Result<Vec<Addressed>, WorldFailed> {
         if !self.endpoint.is_also_elsewhere() {
             return Ok(Vec::new());
@@ -131,7 +132,7 @@ impl User {
         format!("http://{NAME}-{ordinal}.{}:2380", self.host())
     }
 
-    /// Pods that are there keep what they were made with.
+    /// Applies the external members' StatefulSet and Service. Existing pods keep their configuration.
     async fn write_elsewhere(
         &self,
         cluster: &Cluster,
@@ -153,7 +154,8 @@ impl User {
             format!("--initial-cluster-state={state}"),
         ];
         if state == "existing" && cluster.version >= SINCE_3_6 {
-            // As those have that it joins: else it would leave out who was a second learner once.
+            // Match the members being joined. Otherwise this member would skip any member that was once added as a
+            // second learner.
             command.push("--max-learners=2".to_owned());
         }
         let labels = json!({"app": NAME});
@@ -195,11 +197,11 @@ impl User {
         let (objects, params) =
             (api(self.world.kube(), &self.namespace, kind), PatchParams::apply("user").force());
         let applied = objects.patch(NAME, &params, &Patch::Apply(object)).await;
-        applied.map(drop).map_err(|error| failed("apply a manifest of the user's own", error))
+        applied.map(drop).map_err(|error| failed("apply the external members' manifest", error))
     }
 }
 
-/// Adds a learner at this URL, unless it is there, and gives the members as the newcomer is told them.
+/// Adds a learner with the peer URL `url` unless it exists, and returns its `--initial-cluster` value.
 async fn add(client: &mut Etcd, url: &str) -> Result<String, Error> {
     let mut members = client.member_list().await?.members().to_vec();
     if !members.iter().any(|it| it.peer_urls().iter().any(|it| it == url)) {

@@ -1,7 +1,4 @@
-//! Where a cluster sends its clients.
-//!
-//! Owns: what its status said last, and the way there.
-//! Deliberately does not know: certificates; see [`Keys`].
+//! Connects clients to the endpoint in the cluster's status. [`Keys`] handles the certificates.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,17 +14,17 @@ use crate::{
     world::World,
 };
 
-/// The way in that the resource's status tells to clients.
+/// The client endpoint that the EtcdCluster's status last reported.
 pub(super) struct Endpoint {
     keys: Keys,
-    /// Those of an application with a certificate of its own.
+    /// TLS credentials of an application that has its own certificate.
     others: Keys,
     told: Mutex<Option<WayIn>>,
-    /// Where clients are served beside that, by members that the user runs himself.
+    /// The endpoint of the external members, which clients use as a fallback.
     elsewhere: Mutex<Option<WayIn>>,
 }
 
-/// A member that serves says so in less.
+/// How long to wait for the cluster's endpoint to serve a read before falling back to the external members.
 const SERVES_WITHIN: Duration = Duration::from_secs(1);
 
 impl Endpoint {
@@ -60,10 +57,10 @@ impl Endpoint {
         self.elsewhere.lock().is_some()
     }
 
-    /// Connects as clients do, with the certificate in another Secret.
+    /// Connects to the client endpoint with the certificate in `secret`.
     pub(super) async fn open_with(&self, secret: &str) -> Result<Client, String> {
         let told = self.told.lock().clone();
-        let way = told.ok_or("the status names no endpoint yet")?;
+        let way = told.ok_or("the status has no client endpoint yet")?;
         let way = WayIn { secret: Some(secret.to_owned()), ..way };
         self.others.dial(&way, &way.host, way.port).await
     }
@@ -94,12 +91,14 @@ impl Door for Endpoint {
                     None => second.await,
                 }
             }),
-            (None, None) => Box::pin(async { Err("the status names no endpoint yet".to_owned()) }),
+            (None, None) => {
+                Box::pin(async { Err("the status has no client endpoint yet".to_owned()) })
+            }
         }
     }
 }
 
-/// The client, if whoever it leads to takes requests.
+/// Returns the client if its endpoint serves a read in time.
 async fn serving(dialled: BoxFuture<Result<Client, String>>) -> Option<Client> {
     let asked = async {
         let mut client = dialled.await.ok()?;

@@ -1,8 +1,4 @@
-//! What counts as a backup on a volume that is in reach.
-//!
-//! Owns: reading manifests, and looking for what they name.
-//! Always holds: a file that is no manifest is no backup.
-//! Deliberately does not know: how backups are made, and what is in a snapshot.
+//! Checks that each backup manifest on a simulated volume has its snapshot. Snapshot contents are not inspected.
 
 use chaos::observation::ForbiddenAct;
 use futures::{FutureExt, TryStreamExt};
@@ -10,14 +6,14 @@ use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use serde_json::Value;
 use simulator::etcd::Disk;
 
-/// Manifests that name a snapshot which is not there, or not whole.
+/// Returns a violation for each manifest whose snapshot is missing or has the wrong size.
 #[must_use]
 pub fn half_backups(volume: &Disk) -> Vec<ForbiddenAct> {
-    // Files in memory are there at once.
+    // In-memory file operations complete immediately.
     look(&*volume.files()).now_or_never().unwrap_or_default()
 }
 
-/// Whether a volume has this file.
+/// Whether `path` exists on the volume.
 #[must_use]
 pub fn has_file(volume: &Disk, path: &str) -> bool {
     let Ok(path) = Path::parse(path) else {
@@ -48,9 +44,9 @@ async fn lacks(files: &dyn ObjectStore, manifest: &Path) -> Option<String> {
     // `size` is that of the snapshot before it is compressed or encrypted.
     let is_packed = named["compressed"] == true || named.get("recipients").is_some();
     match files.head(&Path::from(path)).await {
-        Err(_) => Some(format!("names {path}, which is not there")),
+        Err(_) => Some(format!("refers to {path}, which does not exist")),
         Ok(found) if found.size != size && !is_packed => {
-            Some(format!("names {size} bytes, and there are {}", found.size))
+            Some(format!("records a size of {size} bytes, but the snapshot has {}", found.size))
         }
         Ok(_) => None,
     }

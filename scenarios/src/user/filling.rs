@@ -1,9 +1,7 @@
-//! Clients that fill the database.
+//! Fills the etcd database, and empties it again.
 //!
-//! Owns: what they write, and how much.
-//! Always holds: their keys are none that traffic reads; a simulated database is made large without its
-//! bytes, a real one gets them. Who finds it full has filled it.
-//! Deliberately does not know: quotas; etcd refuses by itself.
+//! The keys do not overlap with client traffic. A simulated database only grows in reported size; a real one receives
+//! the bytes. Reaching the quota counts as success.
 
 use std::time::Duration;
 
@@ -14,13 +12,13 @@ use tokio::time::{Instant, sleep};
 use super::User;
 use crate::world::{NAMESPACE, WorldFailed};
 
-/// What one put carries: etcd takes one and a half.
+/// The value size of each put. etcd's request limit is 1.5 MiB.
 const MEBIBYTE: usize = 1 << 20;
-/// What their keys begin with.
+/// The prefix of the filler keys.
 const KEYS: &str = "scenarios/filling/";
-/// What etcd says when there is no more room.
+/// etcd's error text when the quota is exceeded.
 const FULL: &str = "database space exceeded";
-/// How long members that restart are waited for, and how often they are looked at.
+/// How long to wait for restarting members, and how often to poll them.
 const PATIENCE: Duration = Duration::from_secs(60);
 const AGAIN: Duration = Duration::from_millis(250);
 
@@ -50,7 +48,8 @@ impl User {
         delete_and_compact(client).await.map_err(|it| failed(&it))
     }
 
-    /// Whether the world did it without writing anything. Members that restart are waited for, as a client does.
+    /// Grows the simulated database to `bytes` without real writes (0 deletes the filler), waiting for restarting
+    /// members. Returns `false` if etcd is not simulated.
     async fn makes_up(&self, cluster: &str, bytes: u64) -> Result<bool, WorldFailed> {
         let Some(inside) = self.world.pods() else { return Ok(false) };
         let grow = |pod: &str| inside.runtime.grow_database(NAMESPACE, pod, bytes);
@@ -61,7 +60,7 @@ impl User {
                 return Ok(true);
             }
             if began.elapsed() >= PATIENCE {
-                let why = "no member takes writes: `expect N members` comes first";
+                let why = "no member accepts writes: add `expect N members` first";
                 return Err(WorldFailed::Etcd(why.to_owned()));
             }
             sleep(AGAIN).await;

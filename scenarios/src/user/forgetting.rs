@@ -1,8 +1,5 @@
-//! Has etcd forget what nobody will ask for again, as those who keep their state in it do.
-//!
-//! Owns: deleting what earlier clients wrote, and compaction.
-//! Always holds: what clients write now is left alone; no question is waited for longer than
-//! [`DEADLINE`].
+//! Deletes the keys of earlier client histories and compacts etcd, as applications do. Keys in current use are not
+//! touched.
 
 use std::time::Duration;
 
@@ -12,9 +9,9 @@ use etcd_client::{Client, DeleteOptions, Error};
 use super::User;
 use crate::world::WorldFailed;
 
-/// Time that etcd has for it.
+/// The timeout for a deletion or compaction.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// What it says when nothing was written since the last time.
+/// Part of etcd's error text when the revision is already compacted.
 const COMPACTED: &str = "compacted";
 
 impl User {
@@ -44,7 +41,7 @@ impl User {
         let refused = |why: String| WorldFailed::Etcd(why);
         let client = self.endpoint.open(0).await.map_err(refused)?;
         let asked = tokio::time::timeout(DEADLINE, ask(client)).await;
-        let asked = asked.map_err(|_| refused("no answer in time".to_owned()))?;
+        let asked = asked.map_err(|_| refused("the request timed out".to_owned()))?;
         asked.map_err(|error| refused(error.to_string()))
     }
 }

@@ -1,6 +1,6 @@
-//! Whether all members have the same data, as `etcdctl endpoint hashkv --cluster` tells.
+//! Checks that all members have the same data, like `etcdctl endpoint hashkv --cluster`.
 //!
-//! Always holds: hashes are compared only where they cover the same revisions; clients may write meanwhile.
+//! Invariants: hashes are compared only if they cover the same revisions, so clients may keep writing.
 
 use std::{fmt::Display, time::Duration};
 
@@ -10,14 +10,14 @@ use tokio::time::timeout;
 use super::User;
 use crate::{kubectl::Addressed, world::WorldFailed};
 
-/// Time that a member has for an answer, for which it may read its whole database.
+/// The timeout for a member's response. Hashing may read its whole database.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// How members differ, if they do; or why they cannot be compared now.
+/// `Ok(None)` if the members agree, `Ok(Some(difference))` if not, or `Err(reason)` if they cannot be compared now.
 type Compared = Result<Option<String>, String>;
 
 impl User {
-    /// Asks the member in each pod of the cluster.
+    /// Compares the key-value hashes of all members of the cluster.
     pub(crate) async fn compare_members(&self, cluster: &str) -> Result<Compared, WorldFailed> {
         let (_, pods) = self.read(cluster).await?;
         Ok(self.compare_hashes(pods).await)
@@ -36,7 +36,7 @@ impl User {
             let has = revision(&name, &mut client).await?;
             if has < newest {
                 return Ok(Some(format!(
-                    "{name} has caught up to revision {has}, others to {newest}"
+                    "{name} is at revision {has}, behind the other members at {newest}"
                 )));
             }
             let told = answer(&name, client.hash_kv(newest)).await?;
@@ -52,16 +52,17 @@ impl User {
     }
 }
 
-/// The read is linearizable: who answers it has applied all that anybody had before.
+/// Returns the member's revision from a linearizable read, so it has applied all earlier writes.
 async fn revision(name: &str, client: &mut Client) -> Result<i64, String> {
     let read = answer(name, client.get("scenarios/barrier", None)).await?;
-    read.header().map(|it| it.revision()).ok_or_else(|| format!("{name} tells no revision"))
+    read.header().map(|it| it.revision()).ok_or_else(|| format!("{name} returned no revision"))
 }
 
 async fn answer<T>(
     name: &str,
     asked: impl Future<Output = Result<T, impl Display>>,
 ) -> Result<T, String> {
-    let answer = timeout(DEADLINE, asked).await.map_err(|_| format!("{name} does not answer"))?;
-    answer.map_err(|why| format!("{name} cannot be asked: {why}"))
+    let answer =
+        timeout(DEADLINE, asked).await.map_err(|_| format!("{name} did not respond in time"))?;
+    answer.map_err(|why| format!("the request to {name} failed: {why}"))
 }

@@ -18,7 +18,7 @@ use crate::{
 const NETWORK_POLICIES: Kind = ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
 
 impl User {
-    /// The settings of the objects that an EtcdCluster owns, and of its members' pods.
+    /// Returns the settings of the objects that an EtcdCluster owns, and of its members' pods.
     pub(crate) async fn settings_of(&self, cluster: &Value) -> Result<Settings, WorldFailed> {
         let metadata = |field: &str| cluster["metadata"][field].as_str().unwrap_or_default();
         let (name, uid) = (metadata("name"), metadata("uid"));
@@ -48,7 +48,7 @@ impl User {
         !self.members_with_data(pod).is_empty()
     }
 
-    /// The IDs of the members whose data the pod has. A learner that has joined and received no entry has none.
+    /// Returns the IDs of the members whose data the pod has. A learner that has received no entry has no data.
     pub(crate) fn members_with_data(&self, pod: &Pod) -> Vec<u64> {
         let victim = Victim { pod: pod.name.clone(), ..Victim::default() };
         let pods = self.world.pods().filter(|_| !pod.node.is_empty());
@@ -57,7 +57,7 @@ impl User {
         pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
     }
 
-    /// Every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.
+    /// Returns every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.
     pub(crate) fn store_objects(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
         if let Some(volume) = self.volume_of_backups() {

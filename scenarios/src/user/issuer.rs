@@ -1,7 +1,4 @@
-//! A user who has cert-manager, with an authority of his own.
-//!
-//! Owns: the issuer and its key, and asking for certificates to be signed anew.
-//! Always holds: what is done here is what people do with the real one.
+//! User actions with cert-manager: creating a CA issuer, replacing its CA, and renewing certificates.
 
 use jiff::Timestamp;
 use kube::{
@@ -14,14 +11,14 @@ use serde_json::{Value, json};
 use super::{Cluster, User, backups::create, edits, failed};
 use crate::world::Done;
 
-/// Name of the issuer, and of the Secret with its key.
+/// The name of the Issuer and of its CA Secret.
 pub(super) const ISSUER: &str = "company";
 
 const ISSUERS: edits::Kind = ("cert-manager.io", "v1", "Issuer", "issuers");
 const CERTIFICATES: edits::Kind = ("cert-manager.io", "v1", "Certificate", "certificates");
 
 impl User {
-    /// Makes an issuer, and has the cluster use it.
+    /// Creates a CA issuer and configures the cluster to use it.
     pub(crate) async fn make_issuer(&self, cluster: &Cluster) -> Done {
         self.install_issuer().await?;
         self.name_issuer(cluster, ISSUER).await
@@ -29,7 +26,7 @@ impl User {
 
     /// Installs cert-manager, with a CA issuer.
     pub(crate) async fn install_issuer(&self) -> Done {
-        // A real cluster has it, or not.
+        // Only simulated Kubernetes needs this. A real cluster must already have cert-manager.
         let installed = self.world.kubernetes().map(|it| it.install_cert_manager());
         installed.transpose().map_err(|error| failed("install cert-manager", error))?;
         self.write_authority().await?;
@@ -37,10 +34,10 @@ impl User {
             "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER},
             "spec": {"ca": {"secretName": ISSUER}},
         });
-        create(&self.api(ISSUERS), issuer, "create an Issuer of cert-manager").await
+        create(&self.api(ISSUERS), issuer, "create the cert-manager Issuer").await
     }
 
-    /// The issuer gets another authority, key and all, and signs anew at once.
+    /// Gives the issuer a new CA certificate and key, and renews all certificates immediately.
     pub(crate) async fn replace_authority(&self) -> Done {
         self.write_authority().await?;
         self.renew().await
@@ -56,12 +53,12 @@ impl User {
         let patch = Patch::Merge(json!({"spec": {"tls": tls}}));
         let params = PatchParams::default();
         let patched = clusters.patch(&cluster.name, &params, &patch).await;
-        patched.map(drop).map_err(|error| failed("name an issuer in the EtcdCluster", error))
+        patched.map(drop).map_err(|error| failed("set the issuer in the EtcdCluster", error))
     }
 
-    /// Another key each time.
+    /// Writes the issuer's Secret with a newly generated CA.
     async fn write_authority(&self) -> Done {
-        let doing = "make an authority";
+        let doing = "create the issuer's CA";
         let signers = Signers::new(ISSUER, self.now()).map_err(|error| failed(doing, error))?;
         let Pair { certificate, key } = signers.clients.current;
         let secret = json!({
@@ -75,9 +72,9 @@ impl User {
         written.map(drop).map_err(|error| failed(doing, error))
     }
 
-    /// As `cmctl renew --all` does: cert-manager does not look for new authorities.
+    /// Triggers renewal like `cmctl renew --all`. cert-manager does not reissue on its own when the CA changes.
     async fn renew(&self) -> Done {
-        let doing = "have certificates signed anew";
+        let doing = "trigger certificate renewal";
         let certificates = self.api(CERTIFICATES);
         let all = certificates.list(&ListParams::default()).await;
         for certificate in all.map_err(|error| failed(doing, error))? {

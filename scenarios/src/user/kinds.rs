@@ -1,8 +1,6 @@
-//! Everything that is in a namespace.
+//! Lists the objects in a namespace that a deleted cluster could leave behind.
 //!
-//! Owns: the kinds that a cluster could leave behind.
-//! Always holds: an object is told by kind, name and UID, so one that was recreated is another.
-//! Deliberately does not know: whose objects they are; that is told from what was there before.
+//! Objects are identified by kind, name and UID, so a recreated object counts as a different one.
 
 use kube::{
     Api, Error, ResourceExt,
@@ -15,8 +13,8 @@ use crate::{
     world::{World, WorldFailed},
 };
 
-/// Group, version, kind, plural, whether it is in a namespace. Events and endpoints are not among
-/// them: the former stay for an hour by design, the latter follow their Service.
+/// The kinds to list, as `(group, version, kind, plural, is_namespaced)`. Events are left out because they remain for
+/// an hour by design, and Endpoints because they follow their Service.
 const KINDS: [(&str, &str, &str, &str, bool); 12] = [
     ("apps", "v1", "StatefulSet", "statefulsets", true),
     ("apps", "v1", "ControllerRevision", "controllerrevisions", true),
@@ -32,26 +30,26 @@ const KINDS: [(&str, &str, &str, &str, bool); 12] = [
     ("", "v1", "PersistentVolume", "persistentvolumes", false),
 ];
 
-/// What Kubernetes itself puts into every namespace, some moments after it was made.
+/// Objects that Kubernetes adds to every namespace shortly after creating it.
 const OF_EVERY_NAMESPACE: [&str; 2] = ["ConfigMap/kube-root-ca.crt", "ServiceAccount/default"];
 
-/// An annotation of Secrets that cert-manager has written. It leaves them there when their Certificate goes (its
-/// documentation, "Cleaning up Secrets when Certificates are deleted").
+/// Marks Secrets written by cert-manager, which keeps them when their Certificate is deleted (see "Cleaning up Secrets
+/// when Certificates are deleted" in its documentation).
 const OF_CERT_MANAGER: &str = "cert-manager.io/certificate-name";
 
-/// An object that is there.
+/// An object found in the namespace.
 pub(super) struct Object {
-    /// Kind, name and UID.
+    /// `KIND/NAME/UID`.
     pub(super) identity: String,
     pub(super) name: String,
-    /// Whether it holds data.
+    /// Whether the object is a PVC or a PersistentVolume.
     pub(super) volume: bool,
-    /// The claim of a volume.
+    /// For a PersistentVolume, the name of its PVC.
     claim: Option<String>,
 }
 
 impl Object {
-    /// Whether it belongs to the cluster of this name, as far as names tell.
+    /// Whether the object's name, or its PVC's, contains `cluster`.
     pub(super) fn is_of(&self, cluster: &str) -> bool {
         self.claim.as_ref().unwrap_or(&self.name).contains(cluster)
     }
@@ -76,12 +74,12 @@ pub(super) async fn everything(
             Ok(found) => found,
             // A kind that the API server does not serve has no objects.
             Err(Error::Api(status)) if status.code == 404 => continue,
-            // Not every user may see what is in no namespace.
+            // The user may lack permission to list cluster-scoped objects.
             Err(Error::Api(status)) if status.code == 403 && !namespaced => continue,
             Err(error) => return Err(failed(&format!("list {plural}"), error)),
         };
         let ours = found.items.into_iter().filter(|object| {
-            // Volumes are in no namespace; a claim of ours makes one ours.
+            // PersistentVolumes are cluster-scoped; include those claimed from this namespace.
             let in_namespace =
                 namespaced || object.data["spec"]["claimRef"]["namespace"] == namespace;
             in_namespace && !object.annotations().contains_key(OF_CERT_MANAGER)

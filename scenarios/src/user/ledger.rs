@@ -1,4 +1,5 @@
-//! The client that writes the ledger. It runs through every outage, restore and deletion of the cluster.
+//! A client that detects lost writes with a chain of compare-and-swaps on one key (the ledger). It runs through every
+//! outage, restore and deletion of the cluster.
 
 use std::{
     sync::{Arc, Weak},
@@ -17,7 +18,7 @@ const KEY: &str = "scenarios/ledger";
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
-    /// Starts the client. It stops when the ledger is dropped.
+    /// Starts the ledger client. It stops when the returned ledger is dropped.
     pub(crate) fn start_ledger(&self) -> Arc<Mutex<Ledger>> {
         let ledger = Arc::default();
         let (door, clock) = (self.endpoint.clone(), self.world.clock());
@@ -25,7 +26,7 @@ impl User {
         ledger
     }
 
-    /// Whether an application that starts now, with the client Secret as it is now, can read.
+    /// Whether a new client, using the current client Secret, can read from etcd.
     pub(crate) async fn serves_new_client(&self) -> bool {
         self.endpoint.reload_secret();
         let read = async |client: &mut Client| client.get(KEY, None).await;

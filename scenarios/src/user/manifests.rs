@@ -1,4 +1,4 @@
-//! Patches and manifests that a scenario writes as YAML, and the placeholders in them.
+//! Applies the YAML patches and manifests in a scenario, after expanding their placeholders.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// Values for placeholders from earlier observations. They outlive the cluster and its members.
+/// Placeholder values from earlier observations. They outlive the cluster and its members.
 #[derive(Debug, Default)]
 pub(super) struct Recalled {
     uid: Option<String>,
@@ -56,7 +56,8 @@ impl User {
         self.patch_cluster(cluster, json!({"spec": patch.value()})).await
     }
 
-    /// Applies any manifest. On a real cluster it could overwrite objects that the run does not own, and leave them behind.
+    /// Applies an arbitrary manifest. Needs simulated Kubernetes: on a real cluster it could overwrite or leave behind
+    /// objects that the run does not own.
     pub(crate) async fn apply(&self, cluster: &str, manifest: &Yaml) -> Done {
         self.require_simulated_kubernetes("apply a manifest")?;
         self.send(cluster, manifest).await
@@ -67,7 +68,7 @@ impl User {
         self.world.kubernetes().map(drop).ok_or_else(refusal)
     }
 
-    /// A forced server-side apply. The API server gets the YAML text, and not a JSON translation of it.
+    /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
     async fn send(&self, cluster: &str, manifest: &Yaml) -> Done {
         let manifest = self.expand_yaml(cluster, manifest).await?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -84,7 +85,7 @@ impl User {
         applied.map(drop).map_err(|error| failed(&doing, error))
     }
 
-    /// The URL path of a kind's objects, from the API server's discovery.
+    /// Looks up the URL path of a kind through API discovery.
     async fn url_of(
         &self,
         types: &TypeMeta,
@@ -118,7 +119,7 @@ impl User {
         patched.map(drop).map_err(|error| failed(&format!("annotate pod {name}"), error))
     }
 
-    /// The EtcdCluster as JSON, if it exists.
+    /// Returns the EtcdCluster as JSON, if it exists.
     pub(crate) async fn cluster_object(
         &self,
         name: &str,
@@ -131,7 +132,7 @@ impl User {
         Ok(found.map(|it| Arc::new(json!(it))))
     }
 
-    /// The completed EtcdBackups of a cluster, with the highest revision last.
+    /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
     pub(crate) async fn completed_backups(&self, cluster: &str) -> Result<Vec<Value>, WorldFailed> {
         let found = self.etcd_objects("EtcdBackup").list(&ListParams::default()).await;
         let found = found.map_err(|error| failed("list the EtcdBackups", error))?;
@@ -143,7 +144,7 @@ impl User {
         Ok(backups)
     }
 
-    /// `text` with its placeholders replaced by their current values.
+    /// Replaces the placeholders in `text` with their current values.
     pub(crate) async fn expand(&self, cluster: &str, text: &str) -> Result<String, WorldFailed> {
         if !text.contains("${") {
             return Ok(text.to_owned());

@@ -1,7 +1,5 @@
-//! Asks each member by itself what it is.
-//!
-//! Owns: one connection per pod, the deadline of a question, and what makes a membership current.
-//! Always holds: a member that does not answer in time is reported as not answering.
+//! Queries each etcd member directly for its status and member list. A member that times out is reported as not
+//! responding.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,19 +12,19 @@ use tokio::time::timeout;
 use super::Endpoint;
 use crate::kubectl::Addressed;
 
-/// Time that a member has to answer one question.
+/// The timeout for each request to a member.
 const DEADLINE: Duration = Duration::from_secs(1);
 
 pub(super) const CLIENT_PORT: u16 = 2379;
 
-/// Connections by the pod's UID.
+/// Cached etcd clients, keyed by pod UID.
 #[derive(Default)]
 pub(super) struct Members {
     connections: Mutex<BTreeMap<String, Client>>,
 }
 
 impl Members {
-    /// Asks the members in all pods at the same time.
+    /// Queries the members in all pods concurrently.
     pub(super) async fn ask(&self, endpoint: &Endpoint, pods: Vec<Addressed>) -> Vec<Pod> {
         let mut known = self.connections.lock().clone();
         known.retain(|uid, _| pods.iter().any(|(pod, _)| pod.uid == *uid));
@@ -84,8 +82,8 @@ async fn ask_one(
     Some((client, member))
 }
 
-/// The membership that the member knows. etcd answers this from local state, so a linearizable
-/// read comes first: what was agreed before it is then applied on this member.
+/// Reads the member list. etcd serves it from local state, so a linearizable read goes first to ensure that the member
+/// has applied all earlier changes.
 async fn list(client: &mut Client) -> Option<List> {
     let nothing = GetOptions::new().with_count_only();
     let barrier = timeout(DEADLINE, client.get("scenarios/barrier", Some(nothing))).await;

@@ -1,9 +1,7 @@
-//! A user of a cluster, with kubectl and an etcd client in hand.
+//! The simulated user, who acts on a cluster and observes it through ordinary Kubernetes and etcd clients.
 //!
-//! Owns: what a user does and sees, through a plain Kubernetes client and plain etcd clients.
-//! Always holds: nothing here comes from the operator's code: resources are JSON, members are asked
-//! one by one (or looked at, see [`sight`]), so that what it reports is an independent opinion.
-//! Deliberately does not know: where its connections lead, and how faults are done; it gets a [`World`].
+//! Invariants: observations are independent of the operator's code. Resources are read as JSON, and each member is
+//! queried separately (or inspected in-process, see [`observe`]). Connections and faults are provided by the [`World`].
 
 mod adapted;
 mod advice;
@@ -56,49 +54,50 @@ pub(crate) use edits::{BUDGETS, CONFIG_MAPS, SECRETS, SERVICES, STATEFUL_SETS};
 pub use objects::Own;
 pub use runs::Leftovers;
 
-/// Names of what a user makes that has volume claims, besides clusters.
+/// Names of the user's objects, other than clusters, that have PVCs.
 pub(crate) const WITH_CLAIMS: [&str; 2] = [BACKUPS, elsewhere::NAME];
 
-/// A user in a world.
+/// The simulated user of an etcd cluster, who performs a scenario's actions and observes the results.
 pub struct User {
     pub(crate) world: Arc<dyn World>,
     namespace: String,
-    /// Image of etcd, when it is not the default.
+    /// The etcd image, if it is not the default.
     image: Option<String>,
-    /// What was there before the first action.
+    /// Identities of the objects that existed before the first action.
     before: BTreeSet<String>,
     members: Members,
     remembered: Mutex<Remembered>,
     remembered_elsewhere: Mutex<Remembered>,
     endpoint: Arc<Endpoint>,
     faults: Arc<Injector>,
-    /// The cluster that was looked at last.
+    /// The name of the most recently observed cluster.
     looked_at: Mutex<Option<String>>,
-    /// A word that the status asked for, kept for later.
+    /// An approval that the status requested, saved for later use.
     noted: Mutex<Option<Word>>,
-    /// The user's own objects.
+    /// The Kubernetes objects that the user created and owns.
     own: Mutex<Vec<own::Made>>,
-    /// The backup that was asked for last.
+    /// The most recently requested backup.
     asked: Mutex<Option<backups::Asked>>,
-    /// The cluster that is to make room for it.
+    /// The cluster for which an in-place restore was requested.
     makes_room: Mutex<Option<backups::MakesRoom>>,
-    /// What the cluster had when the user noted it.
+    /// The cluster's contents at the recorded restore target.
     moment: Mutex<Option<moment::Moment>>,
-    /// Secret of an application with keys of its own.
+    /// The name of the EtcdUser's certificate Secret.
     tenant: Mutex<Option<String>>,
-    /// What the manifest says of a backup to begin with that is in git.
+    /// The `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
     in_git: Mutex<Option<serde_json::Value>>,
-    /// Whether a Service of the user's own leads to pods by a label.
+    /// Whether a user-owned Service selects pods by a label.
     leads_by_label: Mutex<bool>,
     recalled: Mutex<manifests::Recalled>,
     advice: Mutex<Reader>,
 }
 
 impl User {
-    /// A user who has noted what is there already.
+    /// Creates a user and records which objects already exist in the namespace.
     ///
     /// # Errors
-    /// When the API server cannot be asked.
+    ///
+    /// Fails if the objects cannot be listed.
     pub async fn new(world: Arc<dyn World>, namespace: &str) -> Result<Self, WorldFailed> {
         let found = kinds::everything(&*world, namespace).await?;
         Ok(Self {
@@ -125,26 +124,26 @@ impl User {
         })
     }
 
-    /// A user who wants another image of etcd than the default, named without its tag.
+    /// Overrides the etcd image. `image` has no tag.
     #[must_use]
     pub fn with_image(self, image: Option<String>) -> Self {
         Self { image, ..self }
     }
 }
 
-/// A cluster, and where its status sends clients.
+/// An observation of a cluster, and the client endpoint in its status.
 type Seen = (Observation, Option<WayIn>);
 
-/// A resource with its pods, as Kubernetes tells them.
+/// An EtcdCluster and its pods, as read from Kubernetes.
 type Told = (Option<status::Found>, Vec<Addressed>);
 
 impl User {
-    /// A cluster, and the way in that its status tells to clients. The first one may have members elsewhere.
+    /// Observes a cluster and returns its client endpoint too. If `is_first`, external members are included.
     async fn see(&self, cluster: &str, is_first: bool) -> Result<Seen, WorldFailed> {
         let (found, mut pods) = self.read(cluster).await?;
         let (resource, endpoint) = found.map_or((None, None), |found| (Some(found.0), found.1));
         if let Some(resource) = &resource {
-            // Pods of a resource of the same name that was deleted stop after it is gone.
+            // Ignore pods of a deleted cluster with the same name that are still terminating.
             pods.retain(|(pod, _)| pod.created >= resource.created);
         }
         let own = pods.len();
@@ -156,7 +155,7 @@ impl User {
         let others = pods.split_off(own);
         let mut forbidden_acts =
             self.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
-        // A store has many files, and these come and go only then.
+        // Scanning the store is slow, and incomplete backups can only appear while one is running.
         let volume = self.volume_of_backups().filter(|_| self.makes_a_backup());
         forbidden_acts.extend(volume.iter().flat_map(half_backups));
         forbidden_acts.extend(self.strays(cluster).await?);
@@ -181,7 +180,7 @@ impl User {
         Ok((seen, endpoint))
     }
 
-    /// Where the status of the cluster that was looked at last sends clients now.
+    /// Re-reads the client endpoint from the status of the most recently observed cluster.
     async fn look_up_endpoint(&self) -> Result<(), WorldFailed> {
         let Some(cluster) = self.looked_at.lock().clone() else {
             return Ok(());

@@ -1,7 +1,6 @@
-//! A moment that the user may want back.
+//! Records the cluster's contents as a target for point-in-time recovery, and compares the cluster with it later.
 //!
-//! Owns: what the cluster had then, as etcd tells it to clients, and how it differs from what there is later.
-//! Always holds: it is read at one revision, and compared with what etcd says afterwards, not with what is in a store.
+//! Invariants: the contents are read at one revision, and compared with what etcd serves, not with the backup store.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,31 +12,31 @@ use serde_json::json;
 use super::{Cluster, User, backups::STORE, failed};
 use crate::world::{Done, WorldFailed};
 
-/// A key that ends by itself, though not soon, and two that are always written together.
+/// A key with a long lease, and two keys that are written in one transaction.
 const LEASED: &str = "scenarios/leased";
 const TOGETHER: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
-/// Seconds of its lease.
+/// The TTL of the lease on `LEASED_KEY`.
 const LONG: i64 = 36_000;
 
-/// Whoever follows says that it does when little is unsaved, and is asked now and then. After so long, what it says is about
-/// what was noted.
+/// The log archiver reports `following` when it lags only a little, and the operator polls it. After this delay, the
+/// status covers the restore target.
 const SURELY_TOLD: Duration = Duration::from_secs(45);
 
-/// What a cluster had at a moment.
+/// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
 pub(super) struct Moment {
     revision: i64,
-    /// Since the world began, and on its calendar.
+    /// The time of recording, as elapsed world time (`at`) and as a timestamp (`then`).
     at: Duration,
     then: Timestamp,
     keys: BTreeMap<Vec<u8>, Held>,
-    /// The lease of one of them.
+    /// The ID of the lease on `LEASED_KEY`.
     lease: i64,
-    /// Whether the cluster is on its way back there.
+    /// Whether a restore to this target was requested and is not verified yet.
     is_awaited: bool,
 }
 
-/// What etcd has of a key.
+/// The value and metadata that etcd stores for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Held {
     value: Vec<u8>,
@@ -45,6 +44,15 @@ struct Held {
     modified: i64,
     version: i64,
     lease: i64,
+}
+
+impl std::fmt::Display for Held {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { value, created, modified, version, lease } = self;
+        write!(f, "\"{}\" ", value.escape_ascii())?;
+        write!(f, "(create revision {created}, mod revision {modified}, ")?;
+        write!(f, "version {version}, lease {lease})")
+    }
 }
 
 impl From<&KeyValue> for Held {
@@ -60,7 +68,7 @@ impl From<&KeyValue> for Held {
 }
 
 impl User {
-    /// Has every write stored within so long.
+    /// Enables continuous backup, with `within` as its interval.
     pub(crate) async fn store_writes(&self, cluster: &Cluster, within: Span) -> Done {
         self.make_store().await?;
         let found = self.etcd_objects("EtcdCluster").get(&cluster.name).await;
@@ -73,7 +81,8 @@ impl User {
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": options}})).await
     }
 
-    /// Notes what there is. A few writes are of a kind that clients of a scenario do not make.
+    /// Records all keys as the restore target. First writes a leased key and a multi-key transaction, which client
+    /// traffic does not produce.
     pub(crate) async fn note_moment(&self) -> Done {
         let noted = self.with_etcd(async |client| {
             let lease = client.lease_grant(LONG, None).await?.id();
@@ -91,14 +100,14 @@ impl User {
         Ok(())
     }
 
-    /// What says that the noted moment may not be in the store yet.
+    /// Returns why the backup store may not cover the restore target yet, or `None` if it does.
     pub(crate) async fn missing_from_log(
         &self,
         cluster: &str,
     ) -> Result<Option<String>, WorldFailed> {
         let noted = self.moment.lock().as_ref().map(|it| (it.at, it.then));
         let Some((at, then)) = noted else {
-            return Ok(Some("nothing was noted".to_owned()));
+            return Ok(Some("no restore target was recorded".to_owned()));
         };
         let found = self.etcd_objects("EtcdCluster").get(cluster).await;
         let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
@@ -109,14 +118,16 @@ impl User {
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "it was noted at {then}, and status.backup.continuous is {status}"
+                "the restore target was recorded at {then}, but status.backup.continuous is \
+                 {status}"
             )));
         }
         let told = self.elapsed().saturating_sub(at);
-        Ok((told < SURELY_TOLD).then(|| "it was noted just now".to_owned()))
+        Ok((told < SURELY_TOLD)
+            .then(|| "the restore target is too recent for the status to cover it".to_owned()))
     }
 
-    /// Somebody deletes every key and has etcd forget that they were there; the user has the cluster go back.
+    /// Deletes all keys and compacts the history, then requests a restore to the recorded target.
     pub(crate) async fn undo(&self, cluster: &Cluster) -> Done {
         let Some(revision) = self.moment.lock().as_ref().map(|it| it.revision) else {
             return Ok(());
@@ -135,7 +146,8 @@ impl User {
         Ok(())
     }
 
-    /// What differs from the noted moment, if the cluster was to go back there and nobody has written since.
+    /// After a requested restore, checks that the cluster equals the target exactly and returns the first difference.
+    /// Clients must not have written since.
     pub(crate) async fn differs_from_moment(&self) -> Result<Option<String>, WorldFailed> {
         let Some(moment) = self.moment.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);
@@ -147,12 +159,12 @@ impl User {
         Ok(differs)
     }
 
-    /// What the cluster lacks of the noted moment. Clients may have written since.
+    /// Returns the first key of the restore target that was lost, if any. Later client writes are allowed.
     pub(crate) async fn missing_from_moment(&self) -> Result<Option<String>, WorldFailed> {
         let moment = self.moment.lock().clone();
         match moment {
             Some(moment) => self.compare(&moment, false).await,
-            None => Ok(Some("nothing was noted".to_owned())),
+            None => Ok(Some("no restore target was recorded".to_owned())),
         }
     }
 
@@ -171,15 +183,24 @@ impl User {
             let is_same =
                 is == Some(was) || !exactly && is.is_some_and(|is| is.modified > moment.revision);
             if !is_same {
-                let is = is.map_or("gone".to_owned(), |is| format!("{is:?}"));
-                return Ok(Some(format!("{} is {is}, and was {was:?}", name(key))));
+                let is = is.map_or("gone".to_owned(), ToString::to_string);
+                return Ok(Some(format!(
+                    "{} is {is}, but at the restore target it was {was}",
+                    name(key)
+                )));
             }
         }
         let more = keys.keys().find(|key| exactly && !moment.keys.contains_key(*key));
         if let Some(key) = more {
-            return Ok(Some(format!("{} is there, and was written later", name(key))));
+            return Ok(Some(format!(
+                "{} exists, but was written after the restore target",
+                name(key)
+            )));
         }
-        Ok((granted != LONG)
-            .then(|| format!("{LEASED} has a lease of {granted} s, and had one of {LONG} s")))
+        Ok((granted != LONG).then(|| {
+            format!(
+                "{LEASED} has a lease of {granted} s, but had one of {LONG} s at the restore target"
+            )
+        }))
     }
 }

@@ -1,25 +1,21 @@
-//! Objects of the user's own, in the namespace of the cluster.
-//!
-//! Owns: the kinds that an operator makes as well, so that a name can be taken already, and those by which an
-//! administrator rules what may be made.
-//! Always holds: an object is said by kind and name.
-//! Deliberately does not know: what is in them, and which names an operator wants.
+//! Identifies user-owned objects in the cluster's namespace: kinds whose names can conflict with the operator's
+//! objects, and kinds that restrict admission.
 
 use std::{fmt, str::FromStr};
 
-/// A kind of object.
+/// The kind of a user-owned Kubernetes object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     ConfigMap,
     Service,
     PodDisruptionBudget,
-    /// A ResourceQuota: every pod has to state a limit of its memory.
+    /// A ResourceQuota that requires every pod to set a memory limit.
     ResourceQuota,
-    /// A LimitRange: volumes have 5 GiB or more.
+    /// A LimitRange that requires PVCs of at least 5 GiB.
     LimitRange,
 }
 
-/// An object of the user's own.
+/// A Kubernetes object that the user owns, identified by kind and name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Own {
     pub kind: Kind,
@@ -27,7 +23,7 @@ pub struct Own {
 }
 
 impl Own {
-    /// Whether it says what may be made in the namespace.
+    /// Whether the object restricts which pods or PVCs can be created in the namespace.
     #[must_use]
     pub fn rules(&self) -> bool {
         matches!(self.kind, Kind::ResourceQuota | Kind::LimitRange)

@@ -1,8 +1,5 @@
-//! Objects of the user's own.
-//!
-//! Owns: making them, deleting them, and telling whether anybody else has touched them.
-//! Always holds: what counts is all that a user could write; what the API server keeps for itself,
-//! and the status, may change.
+//! Creates and deletes user-owned objects, and detects changes to them. The status and server-managed metadata are
+//! ignored.
 
 use kube::{
     Client,
@@ -18,7 +15,7 @@ use super::{
 };
 use crate::world::{Done, WorldFailed};
 
-/// An object as it was when its user had made it.
+/// A user-owned object as it was right after creation.
 #[derive(Clone, Debug)]
 pub(super) struct Made {
     own: Own,
@@ -26,7 +23,7 @@ pub(super) struct Made {
 }
 
 impl Made {
-    /// Kind, name and UID.
+    /// Returns `KIND/NAME/UID`.
     pub(super) fn identity(&self) -> String {
         let uid = self.object["metadata"]["uid"].as_str().unwrap_or_default();
         format!("{}/{}/{uid}", self.own.kind, self.own.name)
@@ -48,7 +45,7 @@ fn kind(own: &Own) -> super::edits::Kind {
 }
 
 impl User {
-    /// Makes an object of the user's own.
+    /// Creates a user-owned object and remembers its contents.
     pub(crate) async fn make(&self, own: Option<Own>) -> Done {
         if let Some(own) = own {
             let made = make(self.world.kube(), &self.namespace, &own).await?;
@@ -57,7 +54,7 @@ impl User {
         Ok(())
     }
 
-    /// Deletes it.
+    /// Deletes a user-owned object and stops tracking it.
     pub(crate) async fn give_up(&self, own: Option<Own>) -> Done {
         let Some(own) = own else { return Ok(()) };
         self.own.lock().retain(|made| !made.is(&own));
@@ -101,7 +98,7 @@ async fn make(kube: Client, namespace: &str, own: &Own) -> Result<Made, WorldFai
     Ok(Made { own, object })
 }
 
-/// What has become of an object, if it is not as its user made it.
+/// Describes how the object was modified or deleted since its creation, or returns `None` if it is unchanged.
 pub(super) async fn touched(
     kube: Client,
     namespace: &str,
@@ -111,14 +108,14 @@ pub(super) async fn touched(
     let doing = format!("read the {own}");
     let found = api(kube, namespace, kind(own)).get_opt(&own.name).await;
     let Some(found) = found.map_err(|error| failed(&doing, error))? else {
-        return Ok(Some(format!("the {own} is gone")));
+        return Ok(Some(format!("the {own} was deleted")));
     };
     let found = serde_json::to_value(found).map_err(|error| failed(&doing, error))?;
     let (before, now) = (written(&made.object), written(&found));
-    Ok((before != now).then(|| format!("the {own} was {before}, and is {now}")))
+    Ok((before != now).then(|| format!("the {own} changed from {before} to {now}")))
 }
 
-/// What a user could have written.
+/// Returns the object without its status and server-managed metadata.
 fn written(object: &Value) -> Value {
     let mut object = object.clone();
     if let Some(fields) = object.as_object_mut() {

@@ -1,4 +1,4 @@
-//! What a user writes into an EtcdCluster.
+//! Creates, patches and deletes the EtcdCluster as a user would.
 
 use kube::{
     Api, Error,
@@ -14,11 +14,11 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// etcd's own image, where a world has no other.
+/// The official etcd image, used unless the world overrides it.
 const OFFICIAL_IMAGE: &str = "gcr.io/etcd-development/etcd";
 
 impl User {
-    /// Creates the cluster, with what `spec.bootstrap` says of a backup to begin with.
+    /// Creates the cluster, with `bootstrap` as its `spec.bootstrap` if given.
     pub(crate) async fn create(&self, cluster: &Cluster, bootstrap: Option<Value>) -> Done {
         self.in_git.lock().clone_from(&bootstrap);
         let mut resource = self.manifest(cluster)?;
@@ -30,26 +30,25 @@ impl User {
         self.has_the_adapters_fields(cluster, &resource.data).await
     }
 
-    /// What the manifest that is in git says of a backup to begin with.
+    /// Returns the `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
     pub(crate) fn in_git(&self) -> Option<Value> {
         self.in_git.lock().clone()
     }
 
-    /// Creates a second cluster beside this one.
+    /// Creates a second cluster in the same namespace.
     pub(crate) async fn create_beside(&self, cluster: &Cluster, size: u32) -> Done {
         let resource = self.manifest(&cluster.beside(size))?;
         let created = self.clusters().create(&PostParams::default(), &resource).await;
         created.map(drop).map_err(|error| failed("create the EtcdCluster", error))
     }
 
-    /// Where this user has etcd from.
+    /// Returns the etcd image name, without a tag.
     pub(crate) fn image(&self) -> &str {
         self.image.as_deref().unwrap_or(OFFICIAL_IMAGE)
     }
 
-    /// Applies the manifest with which the cluster was created as `kubectl apply --force` and tools of
-    /// GitOps do: what the API server calls invalid they take for a field that cannot be changed, so
-    /// they delete the object and create it anew.
+    /// Re-applies the cluster's original manifest like `kubectl apply --force` or a GitOps tool: if the API server
+    /// rejects it as invalid, the object is deleted and recreated.
     pub(crate) async fn apply_by_force(&self, cluster: &Cluster) -> Done {
         force(&self.clusters(), &self.manifest(cluster)?).await
     }
@@ -58,7 +57,7 @@ impl User {
         self.patch(name, json!({"size": size}), &format!("set the size to {size}")).await
     }
 
-    /// Changes something else in the spec.
+    /// Merges `spec` into the cluster's spec. `doing` describes the change for error messages.
     pub(crate) async fn change(
         &self,
         cluster: &Cluster,
@@ -80,7 +79,7 @@ impl User {
     }
 
     pub(crate) async fn delete(&self, name: &str) -> Done {
-        // What comes after it is another cluster, which tells its own endpoint.
+        // A later cluster with this name reports its own endpoint.
         self.endpoint.tell(None);
         let deleted = self.clusters().delete(name, &DeleteParams::background()).await;
         deleted.map(drop).map_err(|error| failed("delete the EtcdCluster", error))
@@ -90,7 +89,7 @@ impl User {
         cluster_api(self.world.kube(), &self.namespace, self.world.adapter())
     }
 
-    /// What a user has in a file. It states what users state, which is more than has no default.
+    /// Builds the EtcdCluster manifest. Like a typical user's, it sets more than the required fields.
     pub(super) fn manifest(&self, cluster: &Cluster) -> Result<DynamicObject, WorldFailed> {
         let mut resource = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
@@ -108,8 +107,8 @@ impl User {
     }
 }
 
-/// Applies any manifest in that way. Where it cannot be created either, kubectl creates again what there was
-/// (`deleteAndCreate` in its `patcher.go`).
+/// Applies a manifest like `kubectl apply --force`. If it cannot be created either, recreates the previous object, as
+/// kubectl does (`deleteAndCreate` in `patcher.go`).
 pub(super) async fn force(
     clusters: &Api<DynamicObject>,
     manifest: &DynamicObject,
@@ -128,7 +127,8 @@ pub(super) async fn force(
     let mut before = before.map_err(|error| failed("read the EtcdCluster", error))?;
     let options = DeleteParams::background();
     let deleted = delete_and_finalize(clusters.clone(), name, &options).await;
-    deleted.map_err(|error| failed("delete the EtcdCluster that refuses its manifest", error))?;
+    deleted
+        .map_err(|error| failed("delete the EtcdCluster after its manifest was rejected", error))?;
     let created = match apply(manifest).await {
         Err(Error::Api(status)) if is_refused_for_good(&status) => {
             before.metadata = kube::api::ObjectMeta {
@@ -142,10 +142,10 @@ pub(super) async fn force(
         }
         created => created,
     };
-    created.map_err(|error| failed("create the EtcdCluster anew", error))
+    created.map_err(|error| failed("recreate the EtcdCluster", error))
 }
 
-/// What such tools take for "this field cannot be changed".
+/// Whether kubectl and GitOps tools treat this error as a change to an immutable field.
 fn is_refused_for_good(status: &Status) -> bool {
     status.code == 422 || status.message.contains("immutable")
 }

@@ -1,4 +1,5 @@
-//! What a runner of scenarios asks of a user besides actions: looks, clients, and breaking things.
+//! The [`User`] methods that the scenario runner needs besides actions: observations, client traffic and fault
+//! injection.
 
 use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
@@ -16,10 +17,10 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// Users who are not served read the status again after this long.
+/// How often the endpoint is re-read from the status while a read-back is still running.
 const LOOKS_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// What is left of a deleted cluster, each as `Kind/name`.
+/// The objects that remain after a cluster is deleted, each as `Kind/name`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
     pub volumes: Vec<String>,
@@ -35,7 +36,7 @@ impl User {
         tokio::time::sleep(time).await;
     }
 
-    /// Breaks something. The caller has found the victim, for faults that hit a member.
+    /// Injects a fault. For a fault that targets a member, the caller supplies the `victim`.
     pub(crate) async fn inject(
         &self,
         cluster: &Cluster,
@@ -45,22 +46,22 @@ impl User {
         self.faults.begin(&cluster.name, fault, victim).await
     }
 
-    /// Ends what [`User::inject`] began, for faults that last.
+    /// Ends a lasting fault that [`User::inject_fault`] started.
     pub(crate) async fn heal(&self, fault: &Fault, victim: Option<&Victim>) -> Done {
         self.faults.end(fault, victim).await
     }
 
-    /// Ends whatever is wrong, and tells what could not be mended.
+    /// Ends all active faults, and returns an error message for each that could not be undone.
     pub(crate) async fn mend_everything(&self) -> Vec<String> {
         self.faults.mend_everything().await
     }
 
-    /// Whether a fault keeps the operator from its work, or did a moment ago.
+    /// Whether a fault prevents the operator from working, or did so very recently.
     pub(crate) fn hinders_the_operator(&self) -> bool {
         self.faults.hinder_the_operator()
     }
 
-    /// Looks at the cluster. Members that do not answer are no error.
+    /// Observes the cluster. An unresponsive member is not an error.
     pub(crate) async fn look(&self, cluster: &Cluster) -> Result<Observation, WorldFailed> {
         let (mut seen, endpoint) = self.see(&cluster.name, true).await?;
         seen.destructive_calls = self.world.destructive_calls();
@@ -70,12 +71,12 @@ impl User {
         Ok(seen)
     }
 
-    /// Looks at the cluster beside this one.
+    /// Observes the second cluster.
     pub(crate) async fn look_beside(&self, cluster: &Cluster) -> Result<Observation, WorldFailed> {
         Ok(self.see(&beside(&cluster.name), false).await?.0)
     }
 
-    /// Names what is there now and was not before the first action, but for a cluster beside it.
+    /// Lists the objects created since the first action, except the user's own and those of the second cluster.
     pub(crate) async fn leftovers(&self, cluster: &Cluster) -> Result<Leftovers, WorldFailed> {
         let mut left = Leftovers::default();
         let beside = beside(&cluster.name);
@@ -97,7 +98,7 @@ impl User {
         Ok(left)
     }
 
-    /// Names what somebody has changed of the user's own objects, or taken away.
+    /// Describes each user-owned object that was modified or deleted.
     pub(crate) async fn touched(&self) -> Result<Vec<String>, WorldFailed> {
         let made = self.own.lock().clone();
         let mut touched = Vec::new();
@@ -107,14 +108,14 @@ impl User {
         Ok(touched)
     }
 
-    /// Starts a client that watches everything.
+    /// Starts a client that watches all keys.
     pub(crate) fn start_watcher(&self) -> Watcher {
         let door: Arc<dyn Door> = self.endpoint.clone();
         let spawn = |task| self.world.spawn(task);
         Watcher::start(door, self.world.clock(), spawn)
     }
 
-    /// Starts clients that reach the cluster as its users do.
+    /// Starts client traffic against the cluster's endpoint.
     pub(crate) fn start_traffic(&self, rates: Rates) -> Traffic {
         let door: Arc<dyn Door> = self.endpoint.clone();
         Traffic::start(rates, &door, self.world.clock(), |task| self.world.spawn(task))
@@ -130,28 +131,27 @@ impl User {
             if let Ok(result) = tokio::time::timeout(LOOKS_AGAIN_AFTER, &mut reading).await {
                 return result.map_err(|unreadable| WorldFailed::Etcd(unreadable.to_string()));
             }
-            // Members may be about to serve in another way. While nobody tells, the last word counts.
+            // The endpoint may be changing. If the status cannot be read, keep the last known one.
             let _ = self.look_up_endpoint().await;
         }
     }
 
-    /// Tells a simulated world that nobody will hinder anybody until the opposite is said, so that it can spare
-    /// itself what only matters then. It ends some time before the next fault; see
-    /// [`Net::rest`](simulator::net::Net::rest).
+    /// Tells a simulated world whether no faults are coming, so that it can skip work that only matters under faults.
+    /// The caller turns this off some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
     pub(crate) fn rest(&self, rests: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
             kubernetes.net().rest(rests);
         }
     }
 
-    /// How often each object was created and deleted, as `RESOURCE NAMESPACE/NAME`; empty where
-    /// nobody counts.
+    /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Empty unless
+    /// Kubernetes is simulated.
     pub(crate) fn object_counts(&self) -> BTreeMap<String, Lives> {
         let kubernetes = self.world.kubernetes();
         kubernetes.map(|it| it.with_api(|api| api.lives().clone())).unwrap_or_default()
     }
 
-    /// Situations that were met on the operator's way to whom it calls, with their count.
+    /// Returns how often each coverage situation occurred in the operator's intercepted calls.
     pub(crate) fn situations(&self) -> BTreeMap<String, u64> {
         self.world.wire().map(|wire| wire.situations()).unwrap_or_default()
     }

@@ -1,10 +1,8 @@
-//! Looking at a cluster without asking for it.
+//! Observes a simulated cluster by reading its in-process state instead of sending requests. Parsed objects are cached,
+//! since most observations find no change.
 //!
-//! Owns: what a world that keeps its objects and members in this process shows of them, and not
-//! reading anew what has not changed: most looks find all as it was.
-//! Always holds: what is seen is what the API server and the members would answer at this moment;
-//! a member that cannot be reached by the user is not seen.
-//! Deliberately does not know: what the operator believes, and how the world reaches its parts.
+//! Invariants: the result is what the API server and the members would respond right now; a member that the user cannot
+//! reach is not observed.
 
 use std::sync::Arc;
 
@@ -25,19 +23,19 @@ use crate::{
     world::{NAMESPACE, WorldFailed},
 };
 
-/// The objects of a cluster as the API server has them.
+/// A cluster's objects as stored in the simulated API server.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stored {
-    /// The EtcdCluster, if it is there.
+    /// The EtcdCluster, if it exists.
     pub(super) cluster: Option<Arc<Value>>,
-    /// The pods of its namespace.
+    /// All pods in the namespace.
     pub(super) pods: Vec<Arc<Value>>,
-    /// The volume claims of its namespace.
+    /// All PVCs in the namespace.
     claims: Vec<Arc<Value>>,
 }
 
 impl User {
-    /// The objects of a cluster as the API server has them at this moment; `None` where one has to ask for them.
+    /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
     pub(super) fn stored(&self, cluster: &str) -> Option<Stored> {
         self.world.kubernetes()?.with_api(|api| {
             let (api_version, kind) = kind_of(self.world.adapter());
@@ -52,7 +50,7 @@ impl User {
 }
 
 impl Stored {
-    /// Whether not one object has changed between the two.
+    /// Whether both hold exactly the same versions of all objects.
     fn is_same(&self, other: &Self) -> bool {
         let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
             let pairs = || ours.iter().zip(theirs);
@@ -64,7 +62,7 @@ impl Stored {
     }
 }
 
-/// What was read last, and from what.
+/// Caches the last parsed cluster together with the objects it was parsed from.
 #[derive(Default)]
 pub(super) struct Remembered {
     last: Option<(Stored, Told)>,
@@ -73,7 +71,7 @@ pub(super) struct Remembered {
 }
 
 impl Remembered {
-    /// Reads the objects of the cluster, unless they are those that were read last.
+    /// Parses the cluster's objects, or returns the cached result if they are unchanged.
     pub(super) fn read(
         &mut self,
         stored: Stored,
@@ -89,7 +87,7 @@ impl Remembered {
         let object = object.map_err(|error| failed("read the EtcdCluster", error))?;
         let found = self.pods.read(&stored.pods).map_err(|error| failed("read the pods", error))?;
         let claims = self.claims.read(&stored.claims);
-        let claims = claims.map_err(|error| failed("read the volume claims", error))?;
+        let claims = claims.map_err(|error| failed("read the PVCs", error))?;
         let told = (
             object.as_ref().map(|it| status::found(it, adapter)),
             pods::of(cluster, found, claims, adapter),
@@ -99,7 +97,7 @@ impl Remembered {
     }
 }
 
-/// Objects of one kind, each beside what it was read from: mostly one of them has changed.
+/// Parsed objects of one kind, each with its source JSON, so that only changed objects are parsed again.
 #[derive(Default)]
 struct Parsed<T> {
     stored: Vec<Arc<Value>>,
@@ -120,10 +118,10 @@ impl<T: DeserializeOwned> Parsed<T> {
     }
 }
 
-/// Entries that a member in good health may have to apply yet, at any moment.
+/// The maximum number of entries by which a healthy member may lag.
 const ON_THEIR_WAY: u64 = 4;
 
-/// What the members in these pods tell, from what was seen of each.
+/// Derives what each pod's member would respond from its in-process state.
 pub(super) fn members(pods: &[Addressed], glances: Vec<Option<Glance>>) -> Vec<Option<Member>> {
     let addressed = pods.iter().map(|(_, address)| address.is_some());
     let seen: Vec<Option<Glance>> = glances
@@ -131,9 +129,8 @@ pub(super) fn members(pods: &[Addressed], glances: Vec<Option<Glance>>) -> Vec<O
         .zip(addressed)
         .map(|(glance, has_address)| glance.filter(|_| has_address))
         .collect();
-    // A read through a member is confirmed by the leader that it follows, in its term, and answered
-    // once the member has applied all that was written before: at once, if only clients' writes are
-    // on their way.
+    // A linearizable read succeeds if the member's leader confirms it in the same term and the member has applied all
+    // earlier entries. That is immediate if only client writes are in flight.
     let newest = seen.iter().flatten().max_by_key(|it| it.applied);
     let catches_up = |glance: &Glance, newest: &Glance| {
         let missing = newest.applied - glance.applied;
@@ -152,8 +149,7 @@ pub(super) fn members(pods: &[Addressed], glances: Vec<Option<Glance>>) -> Vec<O
     told.collect()
 }
 
-/// Whether a majority of the voters that a leader knows follows it. One that was paused may not know that there has
-/// been another one since.
+/// Whether a majority of the leader's voters follow it. A leader that was paused may not know that it was replaced.
 fn is_confirmed(leader: &Glance, seen: &[Option<Glance>]) -> bool {
     let follows = |id: u64| {
         let mut all = seen.iter().flatten();
@@ -240,8 +236,8 @@ mod tests {
         };
         let told = |leader| current(vec![leader, glance(2, 1, 5)]);
         assert_eq!(told(behind(1, 2)), [Some(false), Some(true)], "far behind");
-        assert_eq!(told(behind(9, 1)), [Some(false), Some(true)], "a change");
-        assert_eq!(told(behind(9, 2)), [Some(true), Some(true)], "a put");
+        assert_eq!(told(behind(9, 1)), [Some(false), Some(true)], "membership change not applied");
+        assert_eq!(told(behind(9, 2)), [Some(true), Some(true)], "only a put not applied");
     }
 
     #[test]

@@ -1,7 +1,6 @@
-//! An application with a certificate and keys of its own.
+//! An application that uses an EtcdUser's certificate and key prefix.
 //!
-//! Owns: its EtcdUser, and what etcd lets it do.
-//! Always holds: it goes on with the last certificate that it has read, also when its EtcdUser and Secret are gone.
+//! It keeps using the last certificate it read, even after the EtcdUser and its Secret are deleted.
 
 use std::time::Duration;
 
@@ -18,22 +17,32 @@ use super::{
 };
 use crate::world::WorldFailed;
 
-/// Name of the EtcdUser, and begin of its keys.
+/// The name of the EtcdUser, which is also its key prefix.
 const NAME: &str = "tenant";
 
-/// Keys of this application, and of others.
+/// A key inside the EtcdUser's prefix, and one outside it.
 const OWN: &str = "tenant/own";
 const OTHERS: &str = "scenarios/not-the-tenants";
 
-/// A member that answers does so sooner.
+/// The timeout for a test write.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(3);
 
-/// What etcd said to a write.
+/// The outcome of a test write to etcd.
 #[derive(Debug, PartialEq, Eq)]
 enum Said {
     Done,
     Denied,
     Else(String),
+}
+
+impl std::fmt::Display for Said {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Done => f.write_str("succeeded"),
+            Self::Denied => f.write_str("was denied"),
+            Self::Else(why) => write!(f, "failed ({why})"),
+        }
+    }
 }
 
 impl User {
@@ -57,7 +66,8 @@ impl User {
         deleted.map(drop).map_err(|error| failed("delete the EtcdUser", error))
     }
 
-    /// What keeps the application from its own keys, or does not keep it from those of others.
+    /// Checks that the EtcdUser can write its own keys only if `admitted`, and never other keys. Returns the mismatch,
+    /// if any.
     pub(crate) async fn missing_for_tenant(
         &self,
         admitted: bool,
@@ -72,8 +82,11 @@ impl User {
             *self.tenant.lock() = Some(secret);
         }
         let Some(secret) = self.tenant.lock().clone() else {
-            let told = user.map(|user| user.data["status"]["conditions"].to_string());
-            return Ok(Some(format!("it has no certificate yet: {told:?}")));
+            let told =
+                user.map(|user| user.data["status"]["conditions"].clone()).unwrap_or_default();
+            return Ok(Some(format!(
+                "the EtcdUser has no certificate yet; its conditions: {told}"
+            )));
         };
         let said = match self.endpoint.open_with(&secret).await {
             Ok(mut client) => (write(&mut client, OWN).await, write(&mut client, OTHERS).await),
@@ -81,12 +94,8 @@ impl User {
         };
         let wanted = if admitted { Said::Done } else { Said::Denied };
         let is_right = said == (wanted, Said::Denied);
-        Ok((!is_right).then(|| {
-            format!(
-                "etcd says {:?} to a write of {OWN} and {:?} to one of {OTHERS}",
-                said.0, said.1
-            )
-        }))
+        Ok((!is_right)
+            .then(|| format!("the write of {OWN} {} and the write of {OTHERS} {}", said.0, said.1)))
     }
 }
 
@@ -97,6 +106,6 @@ async fn write(client: &mut Client, key: &str) -> Said {
             Said::Denied
         }
         Ok(Err(error)) => Said::Else(error.to_string()),
-        Err(_) => Said::Else("nothing".to_owned()),
+        Err(_) => Said::Else("timed out".to_owned()),
     }
 }

@@ -1,8 +1,5 @@
-//! What other people's tools and rules do, done with the user's own client.
-//!
-//! Owns: how each of them goes about it.
-//! Always holds: they know of neither the operator nor its ways, and of objects only what everybody can read.
-//! Deliberately does not know: what the operator makes of it.
+//! Imitates third-party tools and administrators: GitOps syncs, object migration, pod quotas and label-based Services.
+//! None of them relies on the operator's internals.
 
 use std::sync::Arc;
 
@@ -23,11 +20,11 @@ use super::{
 };
 use crate::world::{Done, WorldFailed};
 
-/// A Service of the user's own, and the label by which it finds pods.
+/// The name of a user-owned Service, and the pod label that it selects.
 pub(super) const SERVICE: &str = "way-in-of-ours";
 const LABEL: &str = "scenarios/way-in";
 
-/// The quota that just fits.
+/// The name of the ResourceQuota that limits the pod count to the cluster size.
 const QUOTA: &str = "just-fits";
 
 impl User {
@@ -53,7 +50,7 @@ impl User {
         Ok(())
     }
 
-    /// The version is written as the tag of its image is.
+    /// Force-applies the cluster with a common mistake: the version written as an image tag, with a leading `v`.
     pub(crate) async fn apply_mistake(&self, cluster: &str) -> Done {
         let clusters = self.clusters();
         let found = clusters.get(cluster).await;
@@ -94,7 +91,7 @@ impl User {
         Ok(())
     }
 
-    /// Pods that clients reach through that Service, and that are no members of the cluster.
+    /// Returns a violation for each ready pod that the user's Service selects but that is not a cluster member.
     pub(super) async fn strays(&self, cluster: &str) -> Result<Vec<ForbiddenAct>, WorldFailed> {
         if !*self.leads_by_label.lock() {
             return Ok(Vec::new());
@@ -115,7 +112,7 @@ impl User {
     }
 }
 
-/// An object as somebody has it in a file who has read it from another API server.
+/// Copies an object without its status and server-assigned metadata, as if exported from another API server.
 fn copied(object: &DynamicObject) -> Result<DynamicObject, serde_json::Error> {
     let object = serde_json::to_value(object)?;
     let metadata = &object["metadata"];

@@ -1,7 +1,4 @@
-//! The events by which Kubernetes and operators say that something is wrong.
-//!
-//! Owns: reading them, as `kubectl get events` does.
-//! Always holds: the latest are last, and each is there once.
+//! Reads Kubernetes Warning events, like `kubectl get events`.
 
 use k8s_openapi::api::core::v1::Event;
 use kube::{Api, api::ListParams};
@@ -10,7 +7,7 @@ use super::{User, failed};
 use crate::world::WorldFailed;
 
 impl User {
-    /// The warnings of the namespace: what each is about with its reason, and its message.
+    /// Returns the namespace's distinct Warning events, oldest first, as `("KIND/NAME REASON", message)`.
     pub(crate) async fn warnings(&self) -> Result<Vec<(String, String)>, WorldFailed> {
         let events: Api<Event> = Api::namespaced(self.world.kube(), &self.namespace);
         let listed = events.list(&ListParams::default()).await;
@@ -35,7 +32,7 @@ impl User {
     }
 }
 
-/// Who counts repetitions in a series leaves the older fields empty.
+/// Returns the event's latest timestamp. Recorders that use `series` leave the legacy fields empty.
 fn last_seen(event: &Event) -> Option<jiff::Timestamp> {
     let series = event.series.as_ref().and_then(|it| it.last_observed_time.as_ref());
     let last = event.last_timestamp.as_ref().map(|it| it.0);

@@ -1,8 +1,6 @@
-//! What a user says by annotations, such as the word by which he approves that a cluster starts anew from a survivor.
+//! Sets user annotations, such as the approval of a quorum recovery.
 //!
-//! Owns: reading that word from the advice in the status, and giving it.
-//! Always holds: it is given exactly as it was asked for, whenever that was.
-//! Deliberately does not know: what it says, and whether it is still needed.
+//! An approval is parsed from the command in a status condition and applied verbatim, even if it is outdated.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -18,24 +16,24 @@ use crate::{
     world::{Done, WorldFailed},
 };
 
-/// An annotation: its key and its value.
+/// An approval annotation as `(key, value)`.
 pub(super) type Word = (String, String);
 
 impl User {
-    /// Gives the word that the status asks for.
+    /// Sets the approval annotation that the status requests.
     pub(crate) async fn approve(&self, cluster: &str) -> Done {
         self.give(cluster, &self.asked_for(cluster).await?).await
     }
 
-    /// Keeps it for later.
+    /// Saves the approval that the status requests, for later use.
     pub(crate) async fn note_approval(&self, cluster: &str) -> Done {
         *self.noted.lock() = Some(self.asked_for(cluster).await?);
         Ok(())
     }
 
-    /// Gives the one that was kept, whatever has become of the cluster since.
+    /// Sets the saved approval, even if the cluster has changed since.
     pub(crate) async fn approve_as_noted(&self, cluster: &str) -> Done {
-        // A file in which none was noted is refused.
+        // The parser rejects a scenario that has not saved an approval first.
         let Some(word) = self.noted.lock().clone() else { return Ok(()) };
         self.give(cluster, &word).await
     }
@@ -44,19 +42,19 @@ impl User {
         let found = self.clusters().get(cluster).await;
         let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
         read(&found.data["status"]).ok_or_else(|| WorldFailed::Kubernetes {
-            doing: "find the word that the status asks for".to_owned(),
-            why: "no condition names a command with an annotation".to_owned(),
+            doing: "find the approval that the status requests".to_owned(),
+            why: "no condition message contains a `kubectl annotate` command".to_owned(),
         })
     }
 
-    /// Sets an annotation, or takes it away.
+    /// Sets an annotation on the EtcdCluster, or removes it if `value` is `None`.
     pub(crate) async fn annotate(&self, cluster: &str, key: &str, value: Option<String>) -> Done {
         let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
         let patched = self.clusters().patch(cluster, &PatchParams::default(), &patch).await;
         patched.map(drop).map_err(|error| failed("annotate the EtcdCluster", error))
     }
 
-    /// Annotates all pods of members, as `kubectl annotate pod -l` does.
+    /// Sets the restart annotation on all member pods, like `kubectl annotate pod -l`.
     pub(crate) async fn have_restarted(&self, cluster: &str) -> Done {
         let (kube, doing) = (self.world.kube(), "annotate the members' pods");
         let found = pods::read(kube.clone(), &self.namespace, cluster, None).await?;
@@ -74,8 +72,8 @@ impl User {
     }
 }
 
-/// `KEY` and `VALUE` of a command `kubectl annotate ... KEY=VALUE` in back-quotes. The approval of a quorum recovery comes
-/// before other commands, such as a restore that the advice lists first.
+/// Extracts `KEY=VALUE` from a `kubectl annotate` command in backticks in a condition message. A quorum recovery takes
+/// precedence over other commands, such as a restore that is listed first.
 fn read(status: &Value) -> Option<Word> {
     let conditions = status["conditions"].as_array()?.iter();
     conditions

@@ -1,8 +1,6 @@
-//! What a call to the API server is about.
+//! Determines from the request path which objects a call to the API server targets.
 //!
-//! Owns: reading the objects off the path.
-//! Always holds: a call that is only tried is about no object, nor is one on a collection, unless it deletes.
-//! Deliberately does not know: what the call does to it.
+//! A dry run targets no object. Neither does a call on a collection, unless it is a deletion.
 
 use std::sync::Arc;
 
@@ -11,7 +9,7 @@ use simulator::{kubernetes::api::ApiServer, world::Outgoing};
 
 use super::holdings::name;
 
-/// An object, as a path names it.
+/// The object that a request path refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Aim<'a> {
     pub(super) namespace: &'a str,
@@ -24,7 +22,8 @@ impl<'a> Aim<'a> {
         Self::in_path(call).filter(|aim| !aim.name.is_empty())
     }
 
-    /// The object that a call names, or those that it has [`swept`].
+    /// Returns the object that the call names or, for a collection deletion, the objects in `swept` (see
+    /// [`deleted_collection`]).
     pub(super) fn all(call: &'a Outgoing, swept: &'a [Arc<Value>]) -> Vec<Self> {
         match Self::in_path(call) {
             Some(aim) if aim.name.is_empty() => {
@@ -34,7 +33,7 @@ impl<'a> Aim<'a> {
         }
     }
 
-    /// A collection has no name.
+    /// Parses the request path. For a collection, `name` is empty.
     fn in_path(call: &'a Outgoing) -> Option<Self> {
         let (path, query) = call.path.split_once('?').unwrap_or((&call.path, ""));
         let (_, path) = path.split_once("/namespaces/")?;
@@ -53,7 +52,7 @@ impl<'a> Aim<'a> {
     }
 }
 
-/// The objects that go by the deletion of a collection.
+/// Returns the objects that a collection deletion selects. Empty for other calls.
 pub(super) fn swept(api: &ApiServer, call: &Outgoing) -> Vec<Arc<Value>> {
     let deletes = call.name.starts_with("DELETE ");
     deletes.then(|| api.collection(&call.path)).flatten().unwrap_or_default()

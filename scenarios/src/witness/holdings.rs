@@ -1,8 +1,6 @@
-//! Who has the data of a cluster, read off objects, disks and members.
+//! Determines which members vote and which volumes hold a cluster's data, from its objects, disks and members.
 //!
-//! Owns: which volumes belong to a cluster, what is on them, and who votes.
-//! Always holds: names decide what belongs to a cluster, as for pods: `CLUSTER-ORDINAL` at the end.
-//! Deliberately does not know: what the operator is about to do.
+//! An object belongs to a cluster if its name ends in `CLUSTER-ORDINAL`.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -23,10 +21,10 @@ use crate::{
     world::NAMESPACE,
 };
 
-/// The objects of one cluster.
+/// The Kubernetes objects of one cluster.
 pub(super) struct Objects {
     pub(super) cluster: Arc<Value>,
-    /// The size that its user wants.
+    /// The desired member count.
     wanted: Option<i64>,
     pub(super) pods: Vec<Arc<Value>>,
     pub(super) claims: Vec<Arc<Value>>,
@@ -34,7 +32,7 @@ pub(super) struct Objects {
     nodes: Vec<Arc<Value>>,
 }
 
-/// Whether an object of this name is the cluster's member's: `demo-1`, or `data-demo-1`.
+/// Whether `name` is that of a member's pod or PVC, such as `demo-1` or `data-demo-1`.
 fn belongs(name: &str, cluster: &str) -> bool {
     let Some((rest, ordinal)) = name.rsplit_once('-') else {
         return false;
@@ -52,15 +50,15 @@ pub(super) fn is_going(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
-/// The clusters of a namespace that are there.
+/// Lists the EtcdClusters in a namespace.
 pub(super) fn clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>> {
     let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster");
     kind.map_or_else(Vec::new, |kind| api.list(&kind, Some(namespace)))
 }
 
 impl Objects {
-    /// The objects of the cluster that an object belongs to by its name: a pod, a claim, a set, or one
-    /// whose name goes on from the cluster's.
+    /// Collects the objects of the cluster that `object` belongs to by name: as a member's pod or PVC, or because it
+    /// starts with the cluster's name.
     pub(super) fn around(api: &ApiServer, namespace: &str, object: &str) -> Option<Self> {
         let mut clusters = clusters(api, namespace);
         let goes_on = |cluster: &str| {
@@ -68,7 +66,7 @@ impl Objects {
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
         };
         clusters.retain(|it| goes_on(name(it)) || belongs(object, name(it)));
-        // `my-demo-0` ends like a member of `demo`.
+        // Prefer the longest name: `my-demo-0` also looks like a member of `demo`.
         let cluster = clusters.into_iter().max_by_key(|it| name(it).len())?;
         Some(Self::of(api, namespace, cluster))
     }
@@ -89,7 +87,8 @@ impl Objects {
         }
     }
 
-    /// The objects of anybody's operator. It has one cluster, so all volumes are that one's.
+    /// Collects the objects of a third-party operator's cluster. There is only one cluster, so all volumes belong to
+    /// it.
     pub(super) fn by(adapter: &Adapter, api: &ApiServer, namespace: &str) -> Option<Self> {
         let (api_version, kind) = kind_of(Some(adapter));
         let kind = api.resource_of_kind(api_version, kind)?;
@@ -108,13 +107,13 @@ impl Objects {
                 .chain([&adapter.read.wanted])
                 .filter_map(|it| it.number(&cluster))
                 .min()
-                // That a stopped cluster keeps all its copies is a promise of ours; others keep one.
+                // Only this project's operator promises to keep all copies at size 0; others must keep one.
                 .map(|size| size.max(1)),
             cluster,
         })
     }
 
-    /// Those of these claims whose volumes are thrown away when they go.
+    /// Returns those of `claims` whose volumes have the reclaim policy `Delete`.
     pub(super) fn lost_with<'a>(&self, claims: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
         let deleted = |claim: &&str| {
             let volume = self.volumes.iter().find(|it| self.label_of(it) == *claim);
@@ -123,7 +122,7 @@ impl Objects {
         claims.filter(deleted).map(str::to_owned).collect()
     }
 
-    /// Who has the data at this moment.
+    /// Returns the current voters, learners and copies of the data.
     pub(super) fn holdings(&self, pods: &SimRuntime) -> Holdings {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let glances = self.pods.iter().filter_map(|pod| {
@@ -131,7 +130,7 @@ impl Objects {
             Some((is_going(pod), pods.glance(uid)?.1))
         });
         let glances: Vec<(bool, Glance)> = glances.collect();
-        // Whoever is on its way out of a cluster that another has replaced knows nobody who is there.
+        // Ignore terminating members of a cluster that was replaced: their membership is obsolete.
         let stay = glances.iter().filter(|(is_going, _)| !is_going);
         let cluster = stay.max_by_key(|(_, it)| it.applied).map(|(_, it)| it.cluster);
         let of_it = glances.into_iter().map(|(_, it)| it);
@@ -174,7 +173,7 @@ impl Objects {
             let claim = self.label_of(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
-            // Nor has a seed or a restored backup any write of its own before its member has started.
+            // A seed or a restored backup has no writes of its own until its member has started.
             let copies = copies.filter(Contents::has_had_leader);
             let data = copies.map(|contents| Data {
                 member: contents.member,
@@ -199,9 +198,8 @@ impl Objects {
         if !uid.is_null() && self.claims.iter().any(is_another) { name(volume) } else { claim }
     }
 
-    /// Whether a pod can have it: its claim is still the one that it was made for, and there is a
-    /// node that it can be mounted on, be it away at the moment. A claim that is being deleted lasts
-    /// as long as its pod.
+    /// Whether a pod can still mount the volume: its original PVC exists, and so does a matching node, even if it is
+    /// down. A terminating PVC lasts as long as its pod.
     fn is_in_reach(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
         let mut claims = self.claims.iter();
@@ -215,15 +213,17 @@ impl Objects {
         lasts && has_node
     }
 
-    /// Whether a pod that is to stay uses the claim.
+    /// Whether a pod that is not terminating uses the PVC.
     fn is_held(&self, claim: &str) -> bool {
         let mut pods = self.pods.iter().filter(|pod| !is_going(pod));
         pods.any(|pod| claims_of(pod).any(|it| it == claim))
     }
 }
 
-/// Whether a member's log is another one than that of the others, so that it is no copy: it does not know somebody whom
-/// one knows that has applied no more, and one that has applied no less. No ID leaves a membership and comes back.
+/// Whether the member's Raft log has diverged, so that it is not a copy of the data.
+///
+/// That is so if it lacks a member ID that is listed both by a member that has applied no more entries and by one that
+/// has applied no fewer. An ID never rejoins after removal.
 fn is_astray(member: &Glance, all: &[Glance]) -> bool {
     let knows = |it: &Glance, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);
@@ -234,7 +234,7 @@ fn is_astray(member: &Glance, all: &[Glance]) -> bool {
     })
 }
 
-/// The claims that a pod uses.
+/// Returns the names of the PVCs that a pod uses.
 pub(super) fn claims_of(pod: &Value) -> impl Iterator<Item = &str> {
     let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
     volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str())
@@ -244,7 +244,7 @@ fn claim_of(volume: &Value) -> &str {
     volume["spec"]["claimRef"]["name"].as_str().unwrap_or_default()
 }
 
-/// Whether a node has one of the values of each label that the term names.
+/// Whether a node satisfies the `In` expressions of a node selector term.
 fn matches(node: &Value, term: &Value) -> bool {
     let mut expressions = term["matchExpressions"].as_array().into_iter().flatten();
     expressions.all(|it| {
@@ -255,7 +255,7 @@ fn matches(node: &Value, term: &Value) -> bool {
     })
 }
 
-/// The objects of the cluster that has a member of this ID, as its members tell.
+/// Returns the objects of the cluster whose member list contains the ID `member`.
 pub(super) fn of_member(
     world: &World,
     pods: &SimRuntime,
@@ -340,7 +340,7 @@ mod tests {
             all.each_ref().map(|it| is_astray(it, &all))
         };
         assert_eq!(astray(9), [true, false, false]);
-        assert_eq!(astray(8), [false; 3], "it may not have heard of the other yet");
-        assert_eq!(astray(10), [false; 3], "it may have heard that the other has left");
+        assert_eq!(astray(8), [false; 3], "it may not have applied the addition yet");
+        assert_eq!(astray(10), [false; 3], "it may have applied a removal");
     }
 }

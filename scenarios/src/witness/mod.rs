@@ -1,11 +1,8 @@
-//! An eyewitness of what the operator does.
+//! Records each operator call that can destroy data, with the members and volumes that held the data just before it.
 //!
-//! Owns: which calls can cost data, and what was there just before each of them.
-//! Always holds: it hears and sees, and changes nothing; a call that was refused is no deed.
-//! Deliberately does not know: which deeds are wrong, and why the operator does them.
-//!
-//! Objects and disks are looked at as they are, so a world has to have them in this process; in others
-//! nothing is witnessed.
+//! Invariants: the recorder never changes a call; a rejected call is not recorded. It reads objects and disks directly,
+//! so it records nothing unless they are simulated in this process. The `chaos` invariants decide which calls are
+//! wrong.
 
 mod aim;
 mod holdings;
@@ -31,11 +28,11 @@ use self::{
 };
 use crate::{adapter::Adapter, world::NAMESPACE};
 
-/// Stands on the operator's wire, and sees the world around it.
+/// An interceptor that wraps another one and records the operator's destructive calls.
 pub struct Witness {
     wire: Arc<dyn Wire>,
     world: World,
-    /// The pods, where they are in this process.
+    /// The pod runtime, if pods are simulated in this process.
     pods: Option<SimRuntime>,
     adapter: Option<Arc<Adapter>>,
     state: Mutex<State>,
@@ -43,19 +40,19 @@ pub struct Witness {
 
 #[derive(Default)]
 struct State {
-    /// What is done unless it is refused, by path.
+    /// Calls that await a response, with their request paths. Each is recorded unless it is rejected.
     pending: Vec<(String, DestructiveCall)>,
     done: Vec<DestructiveCall>,
 }
 
 impl Witness {
-    /// A witness of what passes this wire.
+    /// Creates a recorder for the calls that pass through `wire`.
     #[must_use]
     pub fn on(wire: Arc<dyn Wire>, world: World, pods: Option<SimRuntime>) -> Self {
         Self { wire, world, pods, adapter: None, state: Mutex::default() }
     }
 
-    /// The same, of the operator that this adapter is for.
+    /// Sets the adapter of the third-party operator whose calls are recorded.
     #[must_use]
     pub fn through(self, adapter: Option<Arc<Adapter>>) -> Self {
         Self { adapter, ..self }
@@ -68,7 +65,7 @@ impl Witness {
         })
     }
 
-    /// What was done since this was asked last.
+    /// Returns and clears the calls recorded so far.
     #[must_use]
     pub fn take(&self) -> Vec<DestructiveCall> {
         std::mem::take(&mut self.state.lock().done)
@@ -120,7 +117,7 @@ impl Witness {
         })
     }
 
-    /// A change that costs nothing, where the user wants none.
+    /// Detects a non-destructive write that violates a pause or a maintenance window.
     fn disturbance(&self, call: &Outgoing) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api(|api| wishes::against(api, call))?;
@@ -133,7 +130,7 @@ impl Witness {
         })
     }
 
-    /// A write to an object of somebody else.
+    /// Detects a write to an object that no cluster owns.
     fn touch(&self, call: &Outgoing, aim: Aim<'_>) -> Option<DestructiveCall> {
         let stranger = self.world.with_api(|api| strangers::stranger(api, aim))?;
         if self.adapter.is_some() && !strangers::is_made_by_the_user(&stranger) {
@@ -148,7 +145,7 @@ impl Witness {
         })
     }
 
-    /// The claims whose volumes go by a call, if any do.
+    /// Returns the PVCs whose volumes the call would delete, if any, and their cluster's objects.
     fn drops(
         &self,
         call: &str,
@@ -161,7 +158,7 @@ impl Witness {
         let (claims, objects) = match call {
             "DELETE persistentvolumeclaims" => {
                 let objects = around()?;
-                // One that is being deleted already is somebody else's doing, or an earlier deed.
+                // Skip PVCs that are already terminating: another client or an earlier call deleted them.
                 let claims = objects.claims.iter().filter(|it| is_meant(it) && !is_going(it));
                 (objects.lost_with(claims.map(|it| name(it))), objects)
             }
@@ -187,7 +184,7 @@ impl Witness {
                 let goes = |pod: &Value| ordinal(pod).is_some_and(|it| it >= replicas);
                 (objects.dropped_with(goes, all), objects)
             }
-            // An object for each member, which owns its claim.
+            // Some operators have one object per member, which owns that member's PVC.
             _ if call.starts_with("DELETE ") && self.adapter.is_some() => {
                 let objects = around()?;
                 let owners: Vec<_> = self
@@ -204,8 +201,8 @@ impl Witness {
 }
 
 impl Objects {
-    /// The claims whose volumes go with these pods: those that are being deleted and wait for their
-    /// pods only, or all. Pods that go anyway do not count.
+    /// Returns the PVCs whose volumes are lost when the pods matching `goes` are deleted: the terminating PVCs, or
+    /// every PVC if `all`. Pods that are already terminating do not count.
     fn dropped_with(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_going(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| claims_of(pod)).collect();
@@ -214,7 +211,7 @@ impl Objects {
     }
 }
 
-/// The pods that an object asks for, or a patch of any kind.
+/// Reads `spec.replicas` from an object, a merge patch or a JSON patch.
 fn replicas(sent: &Value) -> Option<u64> {
     let Some(operations) = sent.as_array() else {
         return sent["spec"]["replicas"].as_u64();
@@ -223,12 +220,12 @@ fn replicas(sent: &Value) -> Option<u64> {
     writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
 }
 
-/// Clients send the options of a deletion in its body.
+/// Whether a deletion is a dry run. Clients send the delete options in the body.
 fn is_only_tried(sent: &Bytes) -> bool {
     serde_json::from_slice::<Value>(sent).is_ok_and(|options| options["dryRun"][0] == "All")
 }
 
-/// Whether somebody's configuration tells it to leave all other members behind.
+/// Whether the call writes a member configuration that enables `force-new-cluster`.
 fn begins_anew(call: &Outgoing, sent: &Bytes) -> bool {
     const FORMS: [&str; 6] = [
         "--force-new-cluster ",
@@ -243,7 +240,8 @@ fn begins_anew(call: &Outgoing, sent: &Bytes) -> bool {
     configures && str::from_utf8(sent).is_ok_and(|sent| FORMS.iter().any(|it| sent.contains(it)))
 }
 
-/// An owner with a finalizer has more to do first, such as removing its member; that is witnessed then.
+/// Whether deleting `owner` deletes `claim` right away. An owner with a finalizer does other work first, such as
+/// removing its member, which is recorded separately.
 fn goes_with(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()
@@ -254,7 +252,7 @@ fn ordinal(pod: &Value) -> Option<u64> {
     name(pod).rsplit_once('-')?.1.parse().ok()
 }
 
-/// `MemberRemoveRequest.ID` is field 1, a varint, behind the five bytes of the gRPC frame.
+/// Decodes `MemberRemoveRequest.ID`: field 1, a varint, after the five-byte gRPC frame header.
 fn removed(sent: &Bytes) -> Option<u64> {
     let (tag, number) = sent.get(5..)?.split_first()?;
     let bytes = number.iter().take(10).zip(0..);
@@ -264,7 +262,7 @@ fn removed(sent: &Bytes) -> Option<u64> {
 
 fn is_refused(call: &Outgoing, answer: &Bytes) -> bool {
     match call.to {
-        // An error has no message, only trailers.
+        // A gRPC error has only trailers and no message.
         Side::Etcd => answer.is_empty(),
         Side::Kubernetes => {
             let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
@@ -290,7 +288,7 @@ impl Wire for Witness {
 
     fn answer(&self, call: &Outgoing, body: &Bytes) -> Option<Bytes> {
         let mut state = self.state.lock();
-        // Nobody answers a call to a host that is away: it stays behind, and the next one is answered.
+        // A call to an unreachable host stays pending forever, so match the response to the latest call.
         let pending = state.pending.iter().rposition(|(path, _)| *path == call.path);
         if let Some(pending) = pending.filter(|_| call.writes) {
             let (_, deed) = state.pending.remove(pending);

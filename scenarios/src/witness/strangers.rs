@@ -1,8 +1,7 @@
-//! Objects that belong to somebody else.
+//! Detects objects that belong to no cluster, even if their names suggest one.
 //!
-//! Owns: telling an object of a cluster from one that only has its name.
-//! Always holds: whose an object is says its owner, or a label with the UID of a cluster that is there, or of one whose
-//! volumes its user has given to that; volume claims are made by a StatefulSet and say neither, but are named as its template says.
+//! An object belongs to a cluster through an owner reference, or through a label with the UID of an existing cluster or
+//! of one whose volumes it adopts. A StatefulSet's PVCs have neither, so they are matched by the claim template's name.
 
 use std::sync::Arc;
 
@@ -15,7 +14,7 @@ use super::{
     holdings::{clusters, name},
 };
 
-/// What people make by hand and operators could take for theirs.
+/// The resources that users create by hand and that an operator could mistake for its own.
 pub(super) const KINDS: [&str; 7] = [
     "configmaps",
     "services",
@@ -26,7 +25,7 @@ pub(super) const KINDS: [&str; 7] = [
     "secrets",
 ];
 
-/// The object that a call is about, if it is there and belongs to no cluster.
+/// Returns the call's target object if it exists and belongs to no cluster.
 pub(super) fn stranger(api: &ApiServer, aim: Aim<'_>) -> Option<Arc<Value>> {
     let object = KINDS.contains(&aim.plural).then(|| aim.object(api))??;
     let clusters = clusters(api, aim.namespace);
@@ -36,7 +35,8 @@ pub(super) fn stranger(api: &ApiServer, aim: Aim<'_>) -> Option<Arc<Value>> {
     (!is_ours).then_some(object)
 }
 
-/// How other operators mark what is theirs is not known; but what only the user has written is not.
+/// Whether the user is the object's only field manager. Used for third-party operators, whose ownership markers are
+/// unknown.
 pub(super) fn is_made_by_the_user(object: &Value) -> bool {
     let managers = object["metadata"]["managedFields"].as_array();
     managers.is_some_and(|all| {
@@ -103,6 +103,9 @@ mod tests {
         assert!(is_stranger("configmaps", "theirs"));
         assert!(!is_stranger("configmaps", "ours"));
         assert!(!is_stranger("configmaps", "nowhere"));
-        assert!(is_stranger("persistentvolumeclaims", "data-demo-0"), "no set asks for it");
+        assert!(
+            is_stranger("persistentvolumeclaims", "data-demo-0"),
+            "no StatefulSet has a template for it"
+        );
     }
 }

@@ -1,8 +1,7 @@
-//! What a user wants left alone.
+//! Detects operator calls that violate a pause or a maintenance restriction.
 //!
-//! Owns: telling whether a call changes something of it.
-//! Always holds: it goes by what the API server has in that moment.
-//! Deliberately does not know: how long the operator may take to hear of a wish.
+//! It uses the API server's current state, and makes no allowance for the time that the operator needs to notice a
+//! restriction.
 
 use chaos::destructive_call::{Act, Wish};
 use operator::{
@@ -25,7 +24,7 @@ use super::{
 };
 use crate::world::NAMESPACE;
 
-/// Calls to etcd that change a cluster.
+/// The etcd methods that modify a cluster.
 const CHANGES: [&str; 7] = [
     "MemberAdd",
     "MemberPromote",
@@ -36,13 +35,13 @@ const CHANGES: [&str; 7] = [
     "Downgrade",
 ];
 
-/// Against which wish a call goes, if it does.
+/// Returns the pause or maintenance restriction that the call violates, if any.
 pub(super) fn against(api: &ApiServer, call: &Outgoing) -> Option<Act> {
     let clusters = clusters(api, NAMESPACE);
     let aim = Aim::of(call).filter(|_| call.to == Side::Kubernetes);
     let cluster = match (call.to, aim) {
         (Side::Etcd, _) if CHANGES.contains(&call.name.as_str()) => {
-            // Which one is called does not stand in the call.
+            // An etcd call does not identify its cluster, so check it only if there is just one.
             clusters.first().filter(|_| clusters.len() == 1)?
         }
         (Side::Kubernetes, Some(aim)) if KINDS.contains(&aim.plural) => {
@@ -72,7 +71,7 @@ fn retains_claim(api: &ApiServer, cluster: &Value, call: &Outgoing) -> bool {
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
 }
 
-/// One of the cluster's own objects by its name: its members' and what they share.
+/// Whether the target is, by name, a member's object or one of the cluster's shared objects.
 fn is_of(aim: Aim<'_>, cluster: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let rest = aim.name.strip_prefix(cluster).unwrap_or(" ");
@@ -82,7 +81,8 @@ fn is_of(aim: Aim<'_>, cluster: &str) -> bool {
     ["", "-client", "-config", "-tls"].contains(&rest) || of_member
 }
 
-/// Whether all members are there and ready, so that this pod is restarted for nothing that is wrong.
+/// Whether all members are ready and nothing requires a restart of `pod`, so that restarting it is maintenance and not
+/// a repair.
 fn is_well(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {

@@ -1,11 +1,11 @@
-//! What the operator has asked, counted.
+//! Counts of the operator's calls to Kubernetes and etcd.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use simulator::world::{Counter, ETCD_READS};
 
-/// Calls by kind, for example `PATCH` or `MemberAdd`.
+/// Call counts by kind, for example `PATCH` or `MemberAdd`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Calls {
     /// Requests to the API server, by verb.
@@ -22,13 +22,13 @@ impl From<&Counter> for Calls {
 }
 
 impl Calls {
-    /// How many of them change something.
+    /// Returns the total number of write calls.
     #[must_use]
     pub fn writes(&self) -> u64 {
         self.changes().values().sum()
     }
 
-    /// Those that change something.
+    /// Returns the counts of the write calls, by kind.
     #[must_use]
     pub fn changes(&self) -> BTreeMap<String, u64> {
         let kubernetes = self
@@ -40,7 +40,7 @@ impl Calls {
         changes.map(|(call, count)| (call.clone(), *count)).collect()
     }
 
-    /// The calls made since `earlier`.
+    /// Returns the calls made since `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         Self {

@@ -1,8 +1,7 @@
-//! A world: what can be reached in it, what it shows, and what can be broken.
+//! The [`World`] trait: the environment that a scenario runs in, simulated or real.
 //!
-//! Owns: the [`World`] trait. Each method is an ability; what a world has not is refused by default.
-//! Always holds: users and faults reach a world through these calls only.
-//! Deliberately does not know: clusters, scenarios, and which faults there are.
+//! Each method is a capability; the default implementations report it as unsupported. Users and faults access a world
+//! only through this trait.
 
 mod calls;
 mod pods;
@@ -35,38 +34,37 @@ pub use self::{
     wire::{OperatorWire, READ_THE_PAST, died, refuse},
 };
 
-/// The namespace that scenarios take place in, where the world is theirs alone.
+/// The namespace that scenarios use when they have the world to themselves.
 pub(crate) const NAMESPACE: &str = "default";
 
-/// What becomes of the packets from and to a member.
+/// A network fault on a member's traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Packets {
-    /// Those to it are lost, those from it, or both.
+    /// Packets to the member, from it, or both are dropped.
     Lost { to: bool, from: bool },
-    /// They take longer; what is lost is sent again and arrives late.
+    /// Packets are delayed. Lost ones are retransmitted and arrive late.
     Late,
 }
 
-/// A world with one user, whose machine is in it. Whatever breaks something has the strike note what ends it before
-/// it begins.
+/// The environment that a scenario runs in: Kubernetes, etcd, the operator and the user's machine.
+///
+/// A method that injects a fault must register its undo step on the [`ActiveFault`] before it breaks anything.
 #[async_trait]
 pub trait World: Send + Sync {
-    /// Its name on the command line.
+    /// Returns the world's name on the command line.
     fn name(&self) -> &'static str;
 
     fn clock(&self) -> Clock;
 
-    /// The seed from which faults choose what they hit. A world without a seed of its own makes the
-    /// same choices in every run.
+    /// Returns the seed from which faults choose their targets. The default makes the same choices in every run.
     fn seed(&self) -> Seed {
         Seed(0)
     }
 
-    /// A client of the API server, as the user.
+    /// Returns a Kubernetes client that acts as the user.
     fn kube(&self) -> kube::Client;
 
-    /// Opens a connection to etcd from the user's machine. `host` is an address, or a name that
-    /// pods can resolve.
+    /// Connects to etcd from the user's machine. `host` is an address, or a name that pods can resolve.
     fn dial(
         &self,
         host: &str,
@@ -77,71 +75,70 @@ pub trait World: Send + Sync {
     /// Runs a task on the user's machine.
     fn spawn(&self, task: BoxFuture<()>);
 
-    /// Time for which Kubernetes may refuse to answer the user before a run gives up: none where
-    /// faults do not reach the user.
+    /// How long the user's Kubernetes requests may keep failing before the run fails. Zero if faults do not affect the
+    /// user.
     fn patience(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// How the operator is spoken to, where it is taken as anybody's.
+    /// Returns the adapter, if the operator under test is treated as a third-party one.
     fn adapter(&self) -> Option<&Adapter> {
         None
     }
 
-    /// The operator, where it is a program in this world.
+    /// Returns the operator's process, if it runs as a separate program.
     fn program(&self) -> Option<&dyn Program> {
         None
     }
 
-    /// Kubernetes itself, where it is simulated.
+    /// Returns the simulated Kubernetes, or `None` if it is real.
     fn kubernetes(&self) -> Option<&Kubernetes> {
         None
     }
 
-    /// The pods' processes, disks and wires, where they are simulated.
+    /// Returns the pods' processes, disks and network, if they are simulated.
     fn pods(&self) -> Option<&SimPods> {
         None
     }
 
-    /// The members in the pods of these UIDs that would answer the user at this moment, as they are;
-    /// `None` where one has to ask them.
+    /// Returns the in-process state of the member in each of these pods (by UID), where the user can reach it. `None`
+    /// if members must be queried over the network.
     fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<Glance>>> {
         None
     }
 
-    /// What the operator has asked of Kubernetes and etcd so far; `None` where nobody counts.
+    /// Returns the operator's calls to Kubernetes and etcd so far, or `None` if they are not counted.
     fn calls(&self) -> Option<Calls>;
 
-    /// Why the operator is not running any more, if nobody has seen to that.
+    /// Returns why the operator exited, unless a fault stopped it deliberately.
     fn crashed(&self) -> Option<String>;
 
-    /// Whether the operator is dead, and comes back.
+    /// Whether the operator was killed and has not restarted yet.
     fn lacks_its_operator(&self) -> bool {
         false
     }
 
-    /// What the operator has done since this was asked last that can cost data, as far as it can be
-    /// seen.
+    /// Returns the operator's destructive calls since the last call of this method, if the world can record them.
     fn destructive_calls(&self) -> Vec<DestructiveCall> {
         Vec::new()
     }
 
-    /// Broken rules that were noticed between the user's looks.
+    /// Returns the invariant violations detected between the user's observations.
     fn noticed(&self) -> Vec<Violation> {
         Vec::new()
     }
 
-    /// The wire that the operator's calls go over.
+    /// Returns the interceptor for the operator's calls.
     fn wire(&self) -> Result<&Arc<OperatorWire>, WorldFailed> {
         Err(lacks(""))
     }
 
-    /// Kills the operator; it comes back by itself, as a Deployment's pod does.
+    /// Kills the operator. It restarts automatically, like a Deployment's pod.
     async fn kill_operator(&self) -> Done {
         Err(lacks(""))
     }
 
-    /// Kills the operator, and keeps it from coming back.
+    /// Kills the operator and prevents it from restarting.
     async fn stop_operator(&self, _: &Strike) -> Done {
         Err(lacks(""))
     }
@@ -151,74 +148,74 @@ pub trait World: Send + Sync {
         Err(lacks(""))
     }
 
-    /// Ends the API server's process: its clients are refused.
+    /// Stops the API server's process, so that connections are refused.
     async fn stop_api_server(&self, _: &Strike) -> Done {
         Err(lacks(""))
     }
 
-    /// Stops the API server where it is, and controllers and kubelets with it.
+    /// Freezes the API server, which also stalls the controllers and kubelets.
     async fn freeze_api_server(&self, _: &Strike) -> Done {
         Err(lacks(""))
     }
 
-    /// `kill -9` on the member's process.
+    /// Sends SIGKILL to the member's process.
     async fn kill(&self, _: &Strike) -> Done {
         Err(lacks(""))
     }
 
-    /// Stops the member's process where it is: its kernel accepts, nobody answers.
+    /// Freezes the member's process: the kernel accepts connections, but etcd does not respond.
     async fn freeze(&self, _: &Strike) -> Done {
         Err(lacks(""))
     }
 
-    /// Disturbs the way between a member and its peer, if the victim has one, or else everybody.
+    /// Drops or delays traffic between the member and the victim's peer, or all hosts if it has no peer.
     async fn disturb(&self, _: &Strike, _: Packets) -> Done {
         Err(lacks(""))
     }
 
-    /// Leaves the member's node in this state; of several that last, the worst counts.
+    /// Sets the power state of the member's node. If faults overlap, the most severe state applies.
     async fn power(&self, _: &Strike, _: Power) -> Done {
         Err(lacks(""))
     }
 
-    /// Takes the member's node away for good, with its disks.
+    /// Permanently removes the member's node and its disks.
     async fn remove_node(&self, _: &Strike) -> Done {
         Err(lacks(""))
     }
 }
 
-/// What comes of breaking or mending something.
+/// The result of a world operation that returns no value.
 pub type Done = Result<(), WorldFailed>;
 
-/// Why a world did not do what it was asked.
+/// An error from an operation on a [`World`].
 #[derive(Debug, thiserror::Error)]
 pub enum WorldFailed {
-    /// Kubernetes refused, or could not be asked.
+    /// A Kubernetes request failed or was rejected.
     #[error("failed to {doing}: {why}")]
     Kubernetes { doing: String, why: String },
-    /// A member of the cluster could not be asked.
-    #[error("failed to ask etcd: {0}")]
+    /// A request to an etcd member failed.
+    #[error("etcd request failed: {0}")]
     Etcd(String),
-    /// The host that the world runs on did not do it.
+    /// A command on the host machine failed.
     #[error("failed to run {doing}: {why}")]
     Host { doing: String, why: String },
-    /// This world cannot do this.
+    /// The world does not support the operation.
     #[error("the world `{world}` cannot do this: {what}")]
     CannotDo {
-        /// Name of the world.
+        /// The name of the world.
         world: &'static str,
-        /// The step that it cannot do.
+        /// The unsupported operation.
         what: String,
     },
 }
 
-/// What a world answers that lacks an ability, with what would help, if anything. Whoever knows what it was for
-/// puts in the rest.
+/// Returns the error for an unsupported capability, with an optional `hint`. The caller fills in the world's name and
+/// the operation.
 pub(crate) fn lacks(hint: &str) -> WorldFailed {
     WorldFailed::CannotDo { world: "", what: hint.to_owned() }
 }
 
-/// Why no run could begin in a world; the text is complete.
+/// An error that prevents a run from starting. The message is ready to print.
 #[derive(Debug, thiserror::Error)]
 #[error("error: {0}")]
 pub struct CannotBegin(pub String);

@@ -1,6 +1,5 @@
-//! Simulated pods: their processes, disks and wires.
-//!
-//! Always holds: nobody is told what is done to them; Kubernetes and the operator find out as they would.
+//! Access to the processes, disks and network of simulated pods. Kubernetes and the operator are not notified of
+//! changes and must detect them.
 
 use std::{io, sync::Arc};
 
@@ -27,7 +26,7 @@ const BUCKET: &str = "backups";
 pub struct SimPods {
     pub runtime: SimRuntime,
     pub net: SimNet,
-    /// What is wrong with the store of backups.
+    /// The active faults of the backup store.
     pub store: Trouble,
     pub(super) world: Kubernetes,
     pub(super) s3: S3,
@@ -35,7 +34,7 @@ pub struct SimPods {
 }
 
 impl SimPods {
-    /// The pods of this world, on this network.
+    /// Creates a handle to the pods of `sim` on the network `net`.
     #[must_use]
     pub fn of(sim: &SimWorld, net: SimNet) -> Self {
         let store = Trouble::default();
@@ -55,13 +54,13 @@ impl SimPods {
         Ok(())
     }
 
-    /// The key and content of every object that the simulated S3 bucket has now.
+    /// Returns the key and content of every object in the simulated S3 bucket.
     pub(crate) fn bucket_objects(&self) -> Vec<(String, Bytes)> {
         let bucket = self.s3.bucket();
         bucket.objects().map(|(key, content)| (key.to_owned(), content.clone())).collect()
     }
 
-    /// The disks behind the pod's claims.
+    /// Returns the disks behind the pod's PVCs.
     #[must_use]
     pub fn disks(&self, of: &Victim) -> Vec<Disk> {
         let volumes = volumes_of(&self.world, &of.pod);
@@ -69,7 +68,7 @@ impl SimPods {
     }
 }
 
-/// The names of the PersistentVolumes behind a pod's claims.
+/// Returns the names of the PersistentVolumes behind a pod's PVCs.
 pub(super) fn volumes_of(world: &Kubernetes, pod: &str) -> Vec<String> {
     world.with_api(|api| {
         let pod = api.get(&PODS, NAMESPACE, pod);

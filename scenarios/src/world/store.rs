@@ -1,8 +1,6 @@
-//! Faults of the store that has the backups.
+//! Injects outages and slow transfers into the backup store.
 //!
-//! Owns: what is between the pods that bring and fetch backups, and the volume that is their store.
-//! Always holds: what the store has stays as it is; what is on its way when a fault ends still takes as long as it would
-//! have.
+//! Invariants: stored data is never changed; a transfer in progress keeps its delay when the fault ends.
 
 use std::{
     fmt, io,
@@ -24,28 +22,28 @@ use parking_lot::Mutex;
 use simulator::{s3, world::InPlaceOf};
 use tokio::time::sleep;
 
-/// Time that a snapshot is on its way for, if the way is slow.
+/// The time that a snapshot transfer takes while the store is slow.
 const ON_ITS_WAY: Duration = Duration::from_secs(70);
 
-/// How the names of snapshots end: plain, compressed, encrypted, or both.
+/// The file name suffixes of snapshots: plain, compressed, encrypted, or both.
 const SNAPSHOTS: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
 
 /// A manifest or a log file is transferred this many times faster than a snapshot.
 const SMALL_FILE_SPEEDUP: u32 = 100;
 
-/// What is wrong with the store; a clone is about the same one.
+/// The active faults of the backup store. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Trouble {
-    /// It takes nothing and gives nothing.
+    /// The store fails all reads and writes.
     pub away: Arc<AtomicBool>,
-    /// Each snapshot is on its way to or from it for more than a minute.
+    /// Each snapshot transfer takes more than a minute.
     pub slow: Arc<AtomicBool>,
     /// How long the transfer of a snapshot takes without a fault.
     snapshot_time: Arc<Mutex<Duration>>,
 }
 
 impl Trouble {
-    /// What pods find in place of the store.
+    /// Returns a hook that wraps the pods' backup store mount with these faults.
     pub(super) fn between(&self) -> Arc<InPlaceOf> {
         let trouble = self.clone();
         Arc::new(move |path: &str, store: Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
@@ -80,7 +78,7 @@ impl Trouble {
         Err(Error::Generic { store: "volume", source: Box::new(stale) })
     }
 
-    /// Lets the time pass that a file is on its way for.
+    /// Sleeps for the file's transfer time. Fails if the store is unavailable before or after.
     async fn pass(&self, file: &Path) -> Result<()> {
         self.check()?;
         let time = self.transfer_time(file.as_ref());
@@ -102,7 +100,7 @@ impl s3::Conditions for Trouble {
     }
 }
 
-/// A store with something wrong.
+/// An [`ObjectStore`] wrapper that applies [`StoreFaults`].
 #[derive(Debug)]
 struct Troubled {
     store: Arc<dyn ObjectStore>,

@@ -12,10 +12,10 @@ use simulator::{kubernetes::api::resource::PERSISTENT_VOLUMES, s3::S3};
 
 use super::SimPods;
 
-/// A snapshot, manifest or log file, with its content so that it can be put back.
+/// A snapshot, manifest or log file in a backup store, with its content so that it can be restored after removal.
 #[derive(Clone)]
 pub(crate) struct StoreObject {
-    /// Its path in the store.
+    /// The object's path in the store.
     pub(crate) key: String,
     content: Bytes,
     modified: Timestamp,
@@ -24,13 +24,13 @@ pub(crate) struct StoreObject {
 
 #[derive(Clone)]
 enum Store {
-    /// The files of a volume. Operations on them complete at once.
+    /// A volume's in-memory files. Operations on them complete immediately.
     Volume(Arc<InMemory>, Path),
     Bucket(S3),
 }
 
 impl StoreObject {
-    /// Removes it from its store, whatever else is wrong with that store.
+    /// Removes the object from its store, bypassing any active store fault.
     pub(crate) fn remove(&self) {
         match &self.store {
             Store::Volume(files, path) => drop(files.delete(path).now_or_never()),
@@ -38,7 +38,7 @@ impl StoreObject {
         }
     }
 
-    /// Puts it back, unless another object has been written under its key.
+    /// Restores the object, unless another one has been written under its key.
     pub(crate) fn put_back(&self) {
         let content = self.content.clone();
         match &self.store {
@@ -51,7 +51,7 @@ impl StoreObject {
 }
 
 impl SimPods {
-    /// Every object in every backup store, oldest first.
+    /// Returns every object in every backup store, oldest first.
     pub(crate) fn store_objects(&self) -> Vec<StoreObject> {
         let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
             let modified = self.s3.bucket().modified(&key)?;
@@ -80,7 +80,7 @@ fn objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
     objects.collect()
 }
 
-/// Every file of a simulated volume with its content. An in-memory store answers at once, and has no errors.
+/// Returns every file of a simulated volume with its content. An in-memory store completes immediately and never fails.
 pub(crate) fn read_files(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
     let read = files.list(None).and_then(async |file| {
         let content = files.get(&file.location).await?.bytes().await?;

@@ -1,7 +1,6 @@
-//! A fault at work.
+//! An injected fault: its target and the steps that undo it.
 //!
-//! Owns: whom it hits in which world, and what ends it.
-//! Always holds: what ends it is noted before it begins, so that a run that is interrupted can mend what it has broken.
+//! Invariants: undo steps are registered before the fault starts, so that an interrupted run can still clean up.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -11,25 +10,25 @@ use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 
 use super::{Done, OperatorWire, SimPods, World, WorldFailed, lacks};
 
-/// A fault at work.
+/// A fault that is being injected, with its target and the steps that undo it.
 pub struct Strike {
     pub world: Arc<dyn World>,
     pub namespace: String,
-    /// The cluster that it is aimed at.
+    /// The name of the targeted cluster.
     pub cluster: String,
-    /// Whom it hits; nobody, if it hits no member.
+    /// The targeted member. Empty if the fault targets no member.
     pub victim: Victim,
     pub lasts: Duration,
-    /// By how much it makes something late, where its sentence says so.
+    /// The delay that the fault adds, if its sentence gives one.
     pub delay: Duration,
-    /// The operator's call that it waits for.
+    /// The operator call that triggers the fault, as `(nth, kind)`.
     pub call: (u32, Call),
-    /// The source of its random choices.
+    /// The seed for the fault's random choices.
     pub seed: Seed,
     ends: Mutex<Vec<End>>,
 }
 
-/// Something that has to be done when a fault ends. It may be tried again.
+/// A step that undoes a fault. It may be retried.
 type End = Arc<dyn Fn() -> BoxFuture<Done> + Send + Sync>;
 
 impl Strike {
@@ -53,7 +52,7 @@ impl Strike {
         }
     }
 
-    /// Notes what ends it.
+    /// Registers a synchronous, infallible undo step.
     pub fn ends_by(&self, end: impl Fn() + Send + Sync + 'static) {
         self.ends_with(move || {
             end();
@@ -61,7 +60,7 @@ impl Strike {
         });
     }
 
-    /// Notes what ends it, where that takes time or may fail.
+    /// Registers an undo step that is asynchronous or may fail.
     pub fn ends_with<F>(&self, end: impl Fn() -> F + Send + Sync + 'static)
     where
         F: Future<Output = Done> + Send + 'static,
@@ -69,12 +68,12 @@ impl Strike {
         self.ends.lock().push(Arc::new(move || Box::pin(end())));
     }
 
-    /// Whether it has an end.
+    /// Whether any undo step is registered.
     pub(crate) fn has_an_end(&self) -> bool {
         !self.ends.lock().is_empty()
     }
 
-    /// Ends it.
+    /// Ends the fault by running its undo steps in order.
     pub(crate) async fn end(&self) -> Done {
         let ends = self.ends.lock().clone();
         for end in ends {
@@ -83,17 +82,17 @@ impl Strike {
         Ok(())
     }
 
-    /// Kubernetes itself, where it is simulated.
+    /// Returns the simulated Kubernetes, or an error if the world has none.
     pub fn kubernetes(&self) -> Result<&Kubernetes, WorldFailed> {
         self.world.kubernetes().ok_or_else(|| lacks(""))
     }
 
-    /// The pods, where they are simulated.
+    /// Returns the simulated pods, or an error if the world has none.
     pub fn pods(&self) -> Result<&SimPods, WorldFailed> {
         self.world.pods().ok_or_else(|| lacks(""))
     }
 
-    /// The wire that the operator's calls go over.
+    /// Returns the interceptor for the operator's calls.
     pub fn wire(&self) -> Result<&Arc<OperatorWire>, WorldFailed> {
         self.world.wire()
     }

@@ -1,4 +1,4 @@
-//! The operator of a simulated world, whether it is ours in this process or anybody's program.
+//! Controls the operator under test in a simulated world, whether it runs in this process or as a separate program.
 
 use std::time::Duration;
 
@@ -6,30 +6,30 @@ use simulator::{net::HostId, world::Counter};
 
 use super::{Done, Strike};
 
-/// From the death of an operator to the next one, as a Deployment on a healthy node has it.
+/// The time until a killed operator restarts, as with a Deployment on a healthy node.
 pub const COMES_BACK: Duration = Duration::from_secs(1);
 
-/// What can be seen of it and done to it. Once killed, it comes back by itself.
+/// A handle to inspect and disrupt the operator under test. A killed operator restarts automatically.
 pub trait UnderTest: Send + Sync {
     fn host(&self) -> HostId;
 
-    /// The hosts of all its replicas.
+    /// Returns the hosts of all operator replicas.
     fn hosts(&self) -> Vec<HostId> {
         vec![self.host()]
     }
 
-    /// Its calls, over all its lives.
+    /// Returns the counter of the operator's calls, across restarts.
     fn counter(&self) -> &Counter;
 
-    /// Why it has ended, if nobody has seen to that.
+    /// Returns why the operator exited, unless a fault stopped it deliberately.
     fn crashed(&self) -> Option<String>;
 
-    /// Whether it was killed, and is not back at work yet.
+    /// Whether the operator was killed and has not restarted yet.
     fn is_dead(&self) -> bool;
 
     fn kill(&self);
 
-    /// Keeps it from coming back, or lets it.
+    /// Prevents the operator from restarting while `away` is true.
     fn keep_away(&self, away: bool);
 
     fn pause(&self, paused: bool);
@@ -39,14 +39,15 @@ pub trait UnderTest: Send + Sync {
     }
 }
 
-/// An operator that is a process of its own.
+/// An operator that runs as a separate process.
 pub trait Program {
-    /// What it printed last, over all its lives.
+    /// Returns the operator's most recent output lines, across restarts.
     fn last_lines(&self) -> Vec<String>;
 
-    /// Runs it a second time, or another build of it.
+    /// Starts a second instance of the operator, from the other build if `another_build`.
     ///
     /// # Errors
-    /// When there is no other build.
+    ///
+    /// Fails if no other build is configured.
     fn run_beside(&self, it: &Strike, another_build: bool) -> Done;
 }

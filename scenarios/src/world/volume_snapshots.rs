@@ -15,8 +15,9 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// When a volume has more snapshots than this, every second one is dropped.
 const MOST_SNAPSHOTS: usize = 8;
 
-/// A member restored to a time when it was the only voter would elect itself and serve stale data,
-/// before any operator could act. With two voters, its synced log may still show only one.
+/// The minimum number of voters for a snapshot to be taken. A member rolled back to when it was the only voter would
+/// elect itself and serve stale data before any operator could act. With two voters, its synced log may still show only
+/// one.
 const FEWEST_VOTERS: usize = 3;
 
 /// Snapshots by the name of their PersistentVolume, oldest first. A clone shares them.
@@ -58,7 +59,7 @@ impl SimPods {
         }
     }
 
-    /// Each snapshot of the member's volumes, as the pair of the live disk and the snapshot.
+    /// Returns a `(live disk, snapshot)` pair for each snapshot of the member's volumes.
     pub(crate) fn volume_snapshots(&self, member: &Victim) -> Vec<(Disk, Disk)> {
         let mut pairs = Vec::new();
         for volume in volumes_of(&self.world, &member.pod) {

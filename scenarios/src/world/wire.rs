@@ -1,8 +1,6 @@
-//! The way between the operator and whom it calls.
+//! Intercepts the operator's calls to Kubernetes and etcd, to inject faults and to record forbidden requests.
 //!
-//! Owns: which call is the operator's last, what is ruled about the others, and what none of them may be.
-//! Always holds: the count of calls is all that decides, so the same run gives the same hits.
-//! Deliberately does not know: the operator, what its calls are for, and which faults there are.
+//! Invariants: decisions depend only on call counts, so they are deterministic.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,10 +18,11 @@ use simulator::{
 };
 use tokio::{sync::watch, time::Instant};
 
-/// What becomes of a call to the API server; true for every other one, for faults that some calls escape.
+/// Decides how a fault treats a call to the API server. The flag is true for every second call, for faults that let
+/// some calls through.
 type Rule = Box<dyn Fn(&Outgoing, bool) -> Option<Ruling> + Send>;
 
-/// The wire under the operator's clients.
+/// Intercepts the operator's calls to inject faults and record forbidden requests.
 pub struct OperatorWire {
     state: Mutex<State>,
     silence: watch::Sender<bool>,
@@ -32,16 +31,16 @@ pub struct OperatorWire {
 
 #[derive(Default)]
 struct State {
-    /// What is ruled about calls for now.
+    /// The active fault rules.
     rules: Vec<Imposed>,
-    /// Rules so far.
+    /// The number of rules added so far, used to assign rule IDs.
     ruled: u64,
     kills: Vec<Kill>,
-    /// Where reads go instead.
+    /// The stale API server that cache reads are redirected to, if any.
     reads: Option<String>,
     /// Calls that a fault could have hit.
     candidates: u64,
-    /// What was sent that no operator may send.
+    /// Requests that no operator may send.
     forbidden_acts: Vec<ForbiddenAct>,
     lately: Lately,
     met: BTreeMap<String, u64>,
@@ -50,7 +49,7 @@ struct State {
 struct Imposed {
     number: u64,
     rule: Rule,
-    /// Where it is recorded what never arrived: nobody else sees it.
+    /// The trace in which to record rejected or unanswered calls, which nothing else would log.
     trace: Option<Trace>,
 }
 
@@ -67,30 +66,30 @@ impl Default for OperatorWire {
 }
 
 impl OperatorWire {
-    /// What was sent so far that no operator may send.
+    /// Returns the requests seen so far that no operator may send.
     #[must_use]
     pub fn forbidden_acts(&self) -> Vec<ForbiddenAct> {
         self.state.lock().forbidden_acts.clone()
     }
 
-    /// Situations that were met here, with their count.
+    /// Returns how often each coverage situation occurred.
     #[must_use]
     pub fn situations(&self) -> BTreeMap<String, u64> {
         self.state.lock().met.clone()
     }
 
-    /// Kills the operator around its `nth` call of this kind from now on.
+    /// Kills the operator just before or after its `nth` call of this kind, counted from now.
     pub fn kill_at(&self, moment: Moment, nth: u32, call: Call) {
         let left = nth;
         self.state.lock().kills.push(Kill { moment, left, call });
     }
 
-    /// Forgets the kills that have not come yet.
+    /// Cancels all pending kills.
     pub fn forget_kills(&self) {
         self.state.lock().kills.clear();
     }
 
-    /// Rules so about calls to the API server until [`OperatorWire::lift`] is given the number.
+    /// Adds a rule for calls to the API server. Returns its ID for [`OperatorInterceptor::remove_rule`].
     pub fn impose(
         &self,
         rule: impl Fn(&Outgoing, bool) -> Option<Ruling> + Send + 'static,
@@ -107,12 +106,12 @@ impl OperatorWire {
         self.state.lock().rules.retain(|it| it.number != number);
     }
 
-    /// Lets watches tell nothing, or all that they have not told.
+    /// Holds back watch events while `silent`, and delivers the backlog afterwards.
     pub fn set_silent(&self, silent: bool) {
         self.silence.send_replace(silent);
     }
 
-    /// Sends reads to another API server, or back to the usual one.
+    /// Redirects cache reads to another API server, or back to the usual one if `server` is `None`.
     pub fn read_from(&self, server: Option<String>) {
         self.state.lock().reads = server;
     }
@@ -134,10 +133,11 @@ impl Wire for OperatorWire {
         Ruling::Pass
     }
 
-    /// A server that is behind has old watches, and old lists for those who take any version, as
-    /// caches in Go do. Who asks for the latest is answered from a majority of Kubernetes' own etcd
-    /// (Kubernetes documentation, "Kubernetes API concepts", semantics of `resourceVersion`). The
-    /// operator's caches ask for the latest too, and are held to the harder case.
+    /// Redirects watches and paginated lists to the stale API server.
+    ///
+    /// A lagging server serves stale watches, and stale lists to clients that accept any version, as Go informers do.
+    /// Requests for the latest version are quorum reads (Kubernetes documentation, "Kubernetes API concepts", semantics
+    /// of `resourceVersion`). The operator's caches request the latest version, but are tested against the harder case.
     fn detour(&self, call: &Outgoing) -> Option<String> {
         if call.to != Side::Kubernetes || call.writes || !fills_a_cache(call) {
             return None;
@@ -150,8 +150,7 @@ impl Wire for OperatorWire {
 
     fn request(&self, call: &Outgoing, body: &Bytes) -> Option<Bytes> {
         if deletes(call) && !names_a_uid(body) {
-            let act =
-                format!("the operator deleted {} without the UID of what it meant", call.path);
+            let act = format!("the operator deleted {} without a UID precondition", call.path);
             self.state.lock().forbidden_acts.push(ForbiddenAct::BlindDeletion(act));
         }
         None
@@ -162,10 +161,10 @@ impl Wire for OperatorWire {
     }
 }
 
-/// The words of a read that was answered by an API server which knows only what was.
+/// The name of the coverage situation in which a stale API server served a read.
 pub const READ_THE_PAST: &str = "the operator read what was true no more";
 
-/// The words of a death around a call.
+/// Returns the name of the coverage situation in which the operator was killed before or after `call`.
 #[must_use]
 pub fn died(moment: Moment, call: Call) -> String {
     let moment = match moment {
@@ -175,7 +174,7 @@ pub fn died(moment: Moment, call: Call) -> String {
     format!("the operator died {moment} a {call}")
 }
 
-/// Whether a read is one of a cache: it watches, or lists page by page before it does.
+/// Whether a read fills a cache: a watch, or the paginated list that precedes it.
 fn fills_a_cache(call: &Outgoing) -> bool {
     call.watches || call.path.contains("limit=")
 }
@@ -185,7 +184,8 @@ impl State {
         *self.met.entry(what).or_default() += 1;
     }
 
-    /// Leases are written all the time by design, and new objects have no path of their own yet.
+    /// Records a write to detect write storms. Skips Leases, which are renewed constantly, and creations, which have no
+    /// object path yet.
     fn overhear(&mut self, call: &Outgoing, at: Duration) {
         let changes = call.to == Side::Kubernetes && call.writes && !call.name.starts_with("POST ");
         if changes && !call.name.ends_with(" leases") {
@@ -194,7 +194,7 @@ impl State {
         }
     }
 
-    /// Whether this call is the operator's last.
+    /// Advances the pending kills, and returns whether to kill the operator before or after this call, if at all.
     fn kill(&mut self, call: &Outgoing) -> Option<Moment> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_a(kill.call, call)) {
@@ -219,7 +219,7 @@ impl State {
         self.candidates += 1;
         let odd = self.candidates % 2 == 1;
         let ruled = self.rules.iter().filter_map(|it| Some((it, (it.rule)(call, odd)?)));
-        // The worst counts: a server that is slow as well takes no more writes for that.
+        // The most severe decision wins: a delay must not override a rejection.
         let ruled = ruled.max_by_key(|(_, ruling)| match ruling {
             Ruling::Late(by) => (0, *by),
             Ruling::LoseAnswer => (1, Duration::ZERO),
@@ -238,25 +238,25 @@ impl State {
     }
 }
 
-/// A refusal as the API server words it.
+/// Returns a decision that rejects the call with an API server error.
 #[must_use]
 pub fn refuse(code: u16, reason: &'static str, message: &str) -> Ruling {
     Ruling::Refuse(Refusal { code, reason, message: message.to_owned() })
 }
 
-/// Whether the options of a deletion say which object is meant, and not only its name.
+/// Whether the delete options have a UID precondition.
 fn names_a_uid(options: &Bytes) -> bool {
     let options: Value = serde_json::from_slice(options).unwrap_or_default();
     let options = options.get("deleteOptions").unwrap_or(&options);
     options.pointer("/preconditions/uid").is_some_and(Value::is_string)
 }
 
-/// An eviction is a deletion that asks the budget first.
+/// Whether the call is a deletion or a pod eviction.
 fn deletes(call: &Outgoing) -> bool {
     call.name.starts_with("DELETE ") || call.name == "POST pods/eviction"
 }
 
-/// Whether the call that leaves is one of this kind.
+/// Whether the outgoing call is of this kind.
 fn is_a(kind: Call, call: &Outgoing) -> bool {
     let kubernetes = |resource: &str| {
         let (verb, of) = call.name.split_once(' ').unwrap_or_default();

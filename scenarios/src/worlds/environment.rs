@@ -1,4 +1,4 @@
-//! Turns a scenario's surroundings into options of the simulator, and refuses what a world lacks.
+//! Converts a scenario's Kubernetes setup to simulator options, and rejects settings that a world does not support.
 
 use jiff::SignedDuration;
 use simulator::{
@@ -12,7 +12,7 @@ use crate::scenario::{Environment, Span, Surroundings};
 #[cfg(target_os = "linux")]
 use crate::{scenario::Setting, world::CannotBegin};
 
-/// The options of a simulated Kubernetes with these surroundings.
+/// Returns the simulator options for this Kubernetes setup.
 pub(super) fn world_options(surroundings: &Surroundings, seed: Seed) -> WorldOptions {
     let environment = &surroundings.environment;
     let signed = |span: Option<Span>| {
@@ -30,13 +30,13 @@ pub(super) fn world_options(surroundings: &Surroundings, seed: Seed) -> WorldOpt
     WorldOptions { seed, nodes, timings, places: surroundings.places, workers }
 }
 
-/// The latency of the simulated network.
+/// Returns the latency of the simulated network.
 pub(super) fn latency(environment: &Environment) -> Latency {
     let max = environment.latency.map(Span::duration);
     max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
 }
 
-/// Refuses, by name, the first setting that a world in real time cannot provide.
+/// Returns an error that names the first setting that a real-time world does not support.
 #[cfg(target_os = "linux")]
 pub(super) fn check_real_time(
     world: &str,

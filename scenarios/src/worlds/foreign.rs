@@ -1,7 +1,6 @@
-//! Anybody's operator moves into a simulated Kubernetes.
+//! Installs a third-party operator's CRDs in simulated Kubernetes, starts the operator, and waits until it is running.
 //!
-//! Owns: what it needs of this machine, its CRDs, and waiting until it is at work.
-//! Always holds: an operator that does not start is told with its last words, and no story begins.
+//! If it does not start, the error includes its output and no scenario runs.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -20,13 +19,13 @@ use crate::{
 const STARTS_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Lines that are shown from each end of its log.
+/// The number of lines shown from each end of the operator's log when it fails to start.
 const WORDS: usize = 5;
 
 #[derive(Debug)]
 pub struct Foreign {
     pub(super) adapter: Arc<Adapter>,
-    /// Where its pods run scripts.
+    /// The busybox binary, if the operator's pods run scripts.
     pub(super) busybox: Option<Busybox>,
     commands: Commands,
     definitions: Vec<Value>,
@@ -45,7 +44,10 @@ impl Foreign {
         defines_the_kind(adapter, &definitions)?;
         let busybox = adapter.images.values().any(|it| *it == Image::Busybox).then(Busybox::find);
         let busybox = busybox.transpose().map_err(|why| {
-            CannotBegin(format!("failed to run busybox, which the adapter names: {why}; install it (Debian: busybox-static)"))
+            CannotBegin(format!(
+                "failed to run busybox, which the adapter requires: {why}; install it (Debian: \
+                 busybox-static)"
+            ))
         })?;
         let commands = Commands {
             operator: operator.to_owned(),
@@ -67,7 +69,7 @@ impl Foreign {
             operator.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
         if let Err(why) = self.is_at_work(world, &operator).await {
             let lines = operator.last_lines();
-            // What is wrong with a flag stands above the usage.
+            // Include the first lines too: a flag error is printed above the usage text.
             let (first, rest) = lines.split_at(lines.len().min(WORDS));
             let last = first.iter().chain(&rest[rest.len().saturating_sub(WORDS)..]);
             let failed = format!("failed to run `{}`: {why}", self.commands.operator);
@@ -76,7 +78,7 @@ impl Foreign {
         Ok(Arc::new(operator))
     }
 
-    /// Waits until it has asked for its clusters.
+    /// Waits until the operator has requested its custom resources from the API server.
     async fn is_at_work(&self, world: &World, operator: &OperatorProgram) -> Result<(), String> {
         let (kind, began) = (resource_of(Some(&self.adapter)), Instant::now());
         loop {
@@ -84,7 +86,7 @@ impl Foreign {
             let calls = operator.counter().calls().kubernetes;
             let missing = match served {
                 None => format!(
-                    "nobody has installed {} of {}: see `install` and `cluster` of the adapter",
+                    "no CRD for {} of {} is installed: check `install` and `cluster` in the adapter",
                     kind.kind, kind.api_version
                 ),
                 Some(served) if served.plural != kind.plural => {
@@ -95,7 +97,10 @@ impl Foreign {
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
                 Some(_) => {
-                    format!("it has not asked the API server of KUBECONFIG for {}", kind.plural)
+                    format!(
+                        "the operator has not requested {} from the API server in KUBECONFIG",
+                        kind.plural
+                    )
                 }
             };
             if let Some(end) = operator.crashed() {
@@ -123,7 +128,7 @@ fn defines_the_kind(adapter: &Adapter, definitions: &[Value]) -> Result<(), Cann
         return Ok(());
     }
     Err(CannotBegin(format!(
-        "`cluster` of the adapter is {wanted}, and `install` has {}",
+        "the adapter's `cluster` is {wanted}, but its `install` defines only {}",
         kinds.join(", ")
     )))
 }

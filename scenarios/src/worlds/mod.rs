@@ -1,10 +1,7 @@
-//! The worlds that a scenario can run in.
+//! Selects and prepares the world that a scenario runs in.
 //!
-//! Owns: what a world needs before anything runs, and the choice between worlds.
-//! Always holds: a world runs the scenario on its own clock and tells events as they happen.
-//!
-//! Each world has a file that puts it together ([`sim`], `serve`, `process`, `kube`). What it can do is in `simulated` for all
-//! whose Kubernetes is simulated, and in `kube/world`.
+//! Each world is assembled in its own module ([`sim`], `serve`, `process`, `kube`), runs on its own clock and reports
+//! events as they happen. The `World` implementations are in `simulated` (simulated Kubernetes) and `kube/world`.
 
 mod environment;
 #[cfg(target_os = "linux")]
@@ -35,44 +32,44 @@ use crate::{
 };
 pub use crate::{report::Effort, run::Request};
 
-/// Where runs take place, with all that they need from this machine.
+/// A selected world with the host resources that it needs, ready to run scenarios.
 #[derive(Debug)]
 pub enum Ground {
-    /// Virtual time needs nothing.
+    /// Fully simulated, in virtual time. Needs no host resources.
     Sim,
-    /// Namespaces of its own, and a real etcd.
+    /// Real etcd processes in private Linux namespaces.
     #[cfg(target_os = "linux")]
     Process {
         enclosure: Enclosure,
-        /// The etcd that pods run.
+        /// The etcd binary that pods run.
         program: EtcdBinary,
-        /// The operator, unless it is this build's.
+        /// The third-party operator, or `None` for this build's own.
         foreign: Option<Box<Foreign>>,
     },
-    /// Namespaces of its own, and an operator's program.
+    /// An operator program in private Linux namespaces, against simulated Kubernetes and etcd.
     #[cfg(target_os = "linux")]
     Serve { enclosure: Enclosure, foreign: Box<Foreign> },
     Kube {
         options: KubeOptions,
-        /// What the host offers.
+        /// The host commands that are available for injecting faults.
         commands: Commands,
     },
 }
 
-/// Which process goes on.
+/// The outcome of preparing a world: either this process runs the scenarios, or a child process already has.
 #[derive(Debug)]
 pub enum Entered {
-    /// This one, on this ground.
+    /// This process runs the scenarios in the prepared world.
     Here(Ground),
-    /// Another one, which was given the same command and has ended.
+    /// A child process ran the same command in new namespaces and exited with this code.
     Elsewhere(ExitCode),
 }
 
-/// Gets what the world needs. Call it before any thread runs: a process with threads may not enter
-/// namespaces of its own.
+/// Prepares the world `kind`. Call it before starting any thread: a multi-threaded process cannot enter new namespaces.
 ///
 /// # Errors
-/// When this machine does not have it; the text says what to do.
+///
+/// Fails if this machine lacks a requirement. The message says what to do.
 pub fn enter(
     kind: WorldKind,
     etcd: Option<&Path>,
@@ -82,7 +79,8 @@ pub fn enter(
         WorldKind::Sim => Ok(Entered::Here(Ground::Sim)),
         WorldKind::Process => enter_process(etcd),
         WorldKind::Serve => Err(CannotBegin(
-            "the world `serve` is for `scenarios run --operator COMMAND --adapter FILE`".to_owned(),
+            "the world `serve` requires `scenarios run --operator COMMAND --adapter FILE`"
+                .to_owned(),
         )),
         WorldKind::Kube => enter_kube(kube),
     }
@@ -90,8 +88,9 @@ pub fn enter(
 
 fn enter_kube(options: &KubeOptions) -> Result<Entered, CannotBegin> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| CannotBegin(format!("failed to begin: {error}")))?;
-    // Whoever names no cluster is told before anything runs.
+    let runtime = runtime
+        .map_err(|error| CannotBegin(format!("failed to start the async runtime: {error}")))?;
+    // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(Connection::open(options))?);
     let commands = options.commands.as_deref().map(Commands::read).transpose();
     Ok(Entered::Here(Ground::Kube {
@@ -106,10 +105,12 @@ fn enter_process(etcd: Option<&Path>) -> Result<Entered, CannotBegin> {
     enclosed(|enclosure| Ground::Process { enclosure, program, foreign: None })
 }
 
-/// As [`enter`], into `serve` or `process`, with the commands of an operator and of another build of it.
+/// Like [`prepare_world`], for `serve` or `process` with a third-party operator. `beside` is the command of a second
+/// build.
 ///
 /// # Errors
-/// When this machine lacks what they need.
+///
+/// Fails if this machine lacks a requirement.
 #[cfg(target_os = "linux")]
 pub fn enter_with(
     kind: WorldKind,
@@ -140,19 +141,24 @@ pub fn enter_with(
     _: &Arc<Adapter>,
     _: (&str, Option<&str>),
 ) -> Result<Entered, CannotBegin> {
-    Err(CannotBegin("an operator's program needs the namespaces of Linux; `--world kube` judges one that is deployed".to_owned()))
+    Err(CannotBegin(
+        "running an operator program requires Linux namespaces; use `--world kube` to test a \
+         deployed operator"
+            .to_owned(),
+    ))
 }
 
 #[cfg(not(target_os = "linux"))]
 fn enter_process(_: Option<&Path>) -> Result<Entered, CannotBegin> {
-    Err(CannotBegin("the world `process` needs the namespaces of Linux".to_owned()))
+    Err(CannotBegin("the world `process` requires Linux namespaces".to_owned()))
 }
 
 impl Ground {
-    /// The only version of etcd that there is here; `None` when every version can run.
+    /// Returns the only etcd version that this world can run, or `None` if it can run any.
     ///
     /// # Errors
-    /// When the etcd here has a version that is none.
+    ///
+    /// Fails if the etcd binary's version is malformed or unsupported.
     pub fn etcd_version(&self) -> Result<Option<EtcdVersion>, CannotBegin> {
         match self {
             Self::Sim | Self::Kube { .. } => Ok(None),
@@ -166,10 +172,11 @@ impl Ground {
         }
     }
 
-    /// Runs a scenario here.
+    /// Runs a scenario in this world.
     ///
     /// # Errors
-    /// When the world cannot be made.
+    ///
+    /// Fails if the world cannot be set up.
     pub fn run(&self, request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
         match self {
             Self::Sim => sim::run(request, tell),

@@ -1,7 +1,5 @@
-//! What is done in a step.
-//!
-//! Owns: one sentence for each row of [`actions`](crate::scenario::actions), and those that the runner needs to tell a
-//! story at all.
+//! Sentences for the actions in a step: one per definition in [`actions`](crate::scenario::actions), plus steps, waits
+//! and fault scheduling.
 
 use std::{borrow::Cow, sync::LazyLock};
 
@@ -21,43 +19,43 @@ static SENTENCES: &[Sentence] = &[
     Sentence::new(
         "step <title>",
         &[Place::Heading, Place::Step],
-        "a part of the story begins",
+        "starts a new step",
         Make::Statement(step),
     ),
     Sentence::new(
         "wait <duration>",
         &[Place::Step],
-        "nobody does anything for a while",
+        "waits for the duration",
         Make::Action(|values| span(values).map(Action::Wait)),
     ),
     Sentence::new(
         "wait for <duration>",
         &[Place::Step],
-        "the same",
+        "same as `wait DURATION`",
         Make::Action(|values| span(values).map(Action::Wait)),
     ),
     Sentence::new(
         "in <duration> : <fault>",
         &[Place::Step],
-        "something goes wrong after a while; the step goes on",
+        "injects the fault after the delay; the step continues meanwhile",
         Make::Action(later),
     ),
     Sentence::new(
         "every <duration> : <fault>",
         &[Place::Step],
-        "it goes wrong after each such while, until `heal everything`; the step goes on",
+        "injects the fault at this interval until `heal everything`; the step continues meanwhile",
         Make::Action(again),
     ),
     Sentence::new(
         "every <duration> , <times> times : <fault>",
         &[Place::Step],
-        "the same, so many times",
+        "injects the fault at this interval, the given number of times",
         Make::Action(again),
     ),
     Sentence::new(
         "heal everything",
         &[Place::Step],
-        "every fault that lasts ends, and none that is announced comes any more",
+        "ends all active faults and cancels all scheduled ones",
         Make::Always(Statement::Do(Action::Heal)),
     ),
 ];
@@ -72,7 +70,7 @@ pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
 }
 
 fn say(row: &'static actions::Row, form: &'static str) -> Sentence {
-    // An object of the user's own may be there before the cluster.
+    // A user-owned object may exist before the cluster does, so the heading allows it too.
     let places: &[Place] =
         if row.words == MAKE.words { &[Place::Heading, Place::Step] } else { &[Place::Step] };
     Sentence { form: Cow::Borrowed(form), places, meaning: row.meaning, make: Make::Deed(row) }

@@ -1,7 +1,4 @@
-//! What must come true in a step, or hold at the end.
-//!
-//! Owns: the sentences that begin with `expect`.
-//! Always holds: each of them is one [`Expectation`].
+//! The `expect` sentences. Each produces one [`Expectation`].
 
 use super::{Make, Place, Sentence, Statement, span};
 use crate::scenario::{
@@ -12,19 +9,20 @@ use crate::scenario::{
 pub(super) static SENTENCES: &[Sentence] = &[
     read(
         "expect <size> members|member within <duration>",
-        "so many healthy voters, agreed on by all of them, and the status says so",
+        "the cluster has this many healthy voters, all agree on the membership, and the status \
+         matches",
         |values| {
             let (count, within) = counted(values)?;
             Some(Expectation::Members { count, within })
         },
     ),
-    read("expect <size> members|member", "the same, within 5m", |values| {
+    read("expect <size> members|member", "same as `expect SIZE members within 5m`", |values| {
         let [Number(count)] = values else { return None };
         Some(Expectation::Members { count: *count, within: chaos::Span::from_millis(300_000)? })
     }),
     read(
         "expect <size> members|member for <duration>",
-        "the same, without any change for so long",
+        "the cluster keeps this many healthy voters, unchanged for the whole duration",
         |values| {
             let (count, lasting) = counted(values)?;
             Some(Expectation::Stays { count, lasting })
@@ -32,7 +30,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     read(
         "expect the second cluster at size <size> within <duration>",
-        "it has so many healthy voters, and its status says so",
+        "the second cluster has this many healthy voters, and its status matches",
         |values| {
             let (count, within) = counted(values)?;
             Some(Expectation::Beside { count, within })
@@ -40,31 +38,31 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     read(
         "expect nothing is left within <duration>",
-        "the cluster and all that belonged to it is gone, volumes too",
+        "the cluster and all its objects are deleted, including its volumes",
         |values| span(values).map(|within| Expectation::NothingLeft { within }),
     ),
     read(
         "expect only volumes are left within <duration>",
-        "the cluster and all that belonged to it is gone, volumes are there",
+        "the cluster and all its objects are deleted, except its volumes",
         |values| span(values).map(|within| Expectation::OnlyVolumesLeft { within }),
     ),
     read(
         "expect <condition> is <truth> within <duration>",
-        "the status says so of this condition",
+        "the status condition has this value",
         condition,
     ),
-    read("expect <condition> within <duration>", "the status says that it is true", |values| {
+    read("expect <condition> within <duration>", "the status condition is True", |values| {
         let [Condition(kind), Span(within)] = values else { return None };
         Some(Expectation::Condition { kind: *kind, holds: true, within: *within })
     }),
     read(
         "expect a complete backup within <duration>",
-        "the backup that was asked for last is in its store",
+        "the most recently requested backup is in the backup store",
         |values| span(values).map(|within| Expectation::BackedUp { within }),
     ),
     read(
         "expect the EtcdBackup names <title> within <duration>",
-        "the backup that was asked for last has this in its message",
+        "the message of the most recently requested EtcdBackup contains this text",
         |values| {
             let (text, within) = text(values)?;
             Some(Expectation::BackupNames { text, within })
@@ -72,37 +70,39 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     read(
         "expect the cluster is restored within <duration>",
-        "the last backup has taken the place of what the cluster had, and clients go on",
+        "the latest backup has replaced the cluster's data, and clients are served again",
         |values| span(values).map(|within| Expectation::Restored { within }),
     ),
     read(
         "expect what was noted is stored within <duration>",
-        "the status says that every moment since then can be had back",
+        "the status reports that point-in-time recovery covers the time since `note what the \
+         cluster has`",
         |values| span(values).map(|within| Expectation::MomentStored { within }),
     ),
     read(
         "expect a drill passes within <duration>",
-        "the status tells of one more backup that was restored and found whole; allow for the schedule, and a minute",
+        "the status reports one more successful drill (restore test); allow for the schedule \
+         interval plus a minute",
         |values| span(values).map(|within| Expectation::Drilled { within }),
     ),
     read(
         "expect the EtcdUser reaches its keys alone within <duration>",
-        "etcd takes its writes of keys that begin with `tenant/`, and of no others",
+        "etcd lets the EtcdUser write keys under `tenant/` and no others",
         |values| tenant(values, true),
     ),
     read(
         "expect the EtcdUser reaches nothing within <duration>",
-        "etcd takes no write of whoever still has its certificate",
+        "etcd rejects all writes with the deleted EtcdUser's certificate",
         |values| tenant(values, false),
     ),
     read(
         "expect the status names <title> within <duration>",
-        "a condition has this in its reason or its message",
+        "the reason or message of a status condition contains this text",
         status_names,
     ),
     read(
         "expect no write stalled longer than <duration>",
-        "since this step began, some write was acknowledged at least so often",
+        "since this step began, no gap between acknowledged writes exceeded the duration",
         |values| span(values).map(|longest| Expectation::NoStall { longest }),
     ),
     read(
@@ -135,37 +135,38 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     always(
         "expect every acknowledged write is readable",
-        "what a client was told is written can be read back, every single write",
+        "every write that was acknowledged to a client can be read back",
         Expectation::WritesReadable,
     ),
     always(
         "expect all members have the same data",
-        "each is asked for the hash of all keys and their history, at the same revision",
+        "all members report the same hash of their keys and history at the same revision",
         Expectation::SameData,
     ),
     always(
         "expect what was backed up is readable",
-        "the cluster has what was written down before the last backup",
+        "the cluster has the keys that were recorded before the latest backup",
         Expectation::BackupReadable,
     ),
     always(
         "expect what was noted is readable",
-        "every key that was noted is there, as it was or as clients have changed it since",
+        "every key recorded by `note what the cluster has` exists, with that value or a later \
+         client write",
         Expectation::MomentReadable,
     ),
     always(
         "expect the user's own objects are untouched",
-        "nobody has changed, taken over or deleted them",
+        "none of the user's own objects was modified, adopted or deleted",
         Expectation::OwnUntouched,
     ),
     always(
         "expect no invariant was violated",
-        "at no time so far, whatever a step waited for",
+        "no invariant was violated at any time in the run so far",
         Expectation::NoViolation,
     ),
 ];
 
-/// What needs no time may stand at the end of a file as well.
+/// Defines an expectation without a timeout, which the `finally` section also allows.
 const fn always(form: &'static str, meaning: &'static str, expectation: Expectation) -> Sentence {
     let make = Make::Always(Statement::Expect(expectation));
     Sentence::new(form, &[Place::Step, Place::End], meaning, make)

@@ -1,8 +1,6 @@
-//! What stands before the first step: the cluster, its clients, and where it all takes place.
+//! Sentences of the heading, before the first step. They declare the cluster, its client traffic and its environment.
 //!
-//! Owns: the sentences of the heading.
-//! Always holds: each of them says how things are, and has nobody do anything.
-//! Deliberately does not know: whether they agree with each other; see [`story`](super::super::story).
+//! This module does not check that the sentences are consistent with each other.
 
 use simulator::kubernetes::control_plane::Reach;
 
@@ -16,33 +14,32 @@ use crate::scenario::{
 pub(super) static SENTENCES: &[Sentence] = &[
     read(
         "cluster <name> : size <size> , version <version>",
-        "the cluster; its volumes stay when it is deleted",
+        "declares the cluster; its volumes are kept when it is deleted",
         |values| cluster(values, Volumes::Kept),
     ),
     read(
         "cluster <name> : size <size> , version <version> , volumes deleted with it",
-        "the cluster; its volumes go when it is deleted",
+        "declares the cluster; its volumes are deleted with it",
         |values| cluster(values, Volumes::Deleted),
     ),
     read(
         "traffic : <rate> puts and <rate> reads per second over <keys> keys",
-        "what clients do as long as there is a cluster",
+        "client load that runs while the cluster exists",
         traffic,
     ),
-    read("seed <seed>", "the seed to run it with, where the command line names none", |values| {
-        match values {
-            [Seed(seed)] => Some(Statement::Seed(*seed)),
-            _ => None,
-        }
+    read("seed <seed>", "the seed to use if the command line gives none", |values| match values {
+        [Seed(seed)] => Some(Statement::Seed(*seed)),
+        _ => None,
     }),
     read(
         "an operator with the bug <name>",
-        "the known-bad operator to run it with; see `scenarios planted`",
+        "runs the operator with this planted bug; see `scenarios planted`",
         |values| text(values).map(Statement::Planted),
     ),
     read(
         "known to fail : <title>",
-        "where that is written down: a failure is told and does not count, and to pass is one",
+        "marks a known failure and says where it is tracked; a failure is reported but not \
+         counted, and a pass counts as a failure",
         |values| text(values).map(Statement::Known),
     ),
     always(
@@ -52,37 +49,38 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     always(
         "clients connect over TLS",
-        "the cluster has certificates from the beginning, and so have its clients",
+        "the cluster and its clients use TLS certificates from the start",
         Statement::Tls,
     ),
     always(
         "the quota follows the volumes",
-        "databases may become as large as there is room for: 256 MiB at first; else 2 GiB, whatever the volumes have",
+        "the database quota follows the volume size, starting at 256 MiB; without this line it \
+         is fixed at 2 GiB",
         Statement::QuotaFollows,
     ),
     always(
         "volumes on the nodes' own disks",
-        "a pod can run only where its volume is; what a node has goes with it",
+        "a pod can run only on the node that has its volume; losing the node loses the volume",
         Statement::VolumesIn(Reach::Node),
     ),
     always(
         "volumes in zones",
-        "nodes are in three zones; a pod can run only in the one where its volume is",
+        "nodes are spread over three zones; a pod can run only in its volume's zone",
         Statement::VolumesIn(Reach::Zone),
     ),
     always(
         surroundings::CONTROL_PLANE,
-        "there is one node more, and it is tainted",
+        "adds a tainted control plane node",
         Statement::ControlPlane,
     ),
     always(
         surroundings::MESH,
-        "it runs for as long as its pod does, as the proxies of Istio and Linkerd do",
+        "the sidecar runs for the pod's whole lifetime, like the Istio and Linkerd proxies",
         Statement::Mesh,
     ),
     always(
         surroundings::OWNED_PODS_ONLY,
-        "as Kyverno's policy against bare pods does; those of a StatefulSet have one",
+        "like Kyverno's policy against bare pods; StatefulSet pods have an owner and are admitted",
         Statement::OwnedPodsOnly,
     ),
     read("there are <nodes> worker nodes", "from 2 to 9; 3 by default", |values| {
@@ -95,7 +93,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     read(
         "node clocks are off by up to <duration>",
-        "some are ahead and some behind; kubelets write the times in a pod's status by them",
+        "some clocks run ahead and some behind; kubelets use them for the timestamps in pod status",
         |values| span(values).map(Setting::ClockSkew).map(Statement::Environment),
     ),
     read(
@@ -105,17 +103,17 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     read(
         "DNS answers are cached for <duration>",
-        "so is the answer that a name does not exist; by default nothing is cached",
+        "negative answers are cached too; by default nothing is cached",
         |values| span(values).map(Setting::DnsCache).map(Statement::Environment),
     ),
     read(
         "packets take up to <duration>",
-        "one way, and at least a fifth of that; 1ms by default",
+        "maximum one-way latency; the minimum is a fifth of it; 1ms by default",
         |values| span(values).map(Setting::Latency).map(Statement::Environment),
     ),
     read(
         "the store of backups takes <duration> per snapshot",
-        "to upload or download it; a manifest or log file takes a hundredth of that",
+        "time to upload or download a snapshot; a manifest or log file takes a hundredth of that",
         |values| span(values).map(Setting::SnapshotTransfer).map(Statement::Environment),
     ),
     always(

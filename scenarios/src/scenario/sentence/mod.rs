@@ -1,10 +1,7 @@
-//! Every sentence that a scenario file may contain.
+//! The grammar of scenario files: each sentence pattern, the sections that allow it, and the statement it produces.
 //!
-//! Owns: the wording, where each sentence may stand, and what it becomes. The tables are in `heading`,
-//! `deeds` and `expectations`; the sentences that are faults in [`super::faults`].
-//! Always holds: what is in none of the tables cannot be said.
-//! Deliberately does not know: how words are matched against them ([`super::matching`]), and whether
-//! a sentence makes sense where the story has got to.
+//! The tables are in `heading`, `step_actions` and `expectations`; fault sentences are in [`super::faults`].
+//! [`super::matching`] matches input lines against them.
 
 mod deeds;
 mod expectations;
@@ -17,7 +14,7 @@ use simulator::kubernetes::control_plane::Reach;
 use super::{Action, Cluster, Expectation, Setting, Span, Traffic, actions, faults, slot::Value};
 use crate::faults::Fault;
 
-/// The part of the file that a line stands in.
+/// A section of a scenario file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// Before the first step.
@@ -26,66 +23,66 @@ pub enum Place {
     End,
 }
 
-/// What one line says.
+/// The parsed meaning of one line of a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Statement {
     Cluster(Cluster),
     Traffic(Traffic),
     Seed(u64),
-    /// The operator has this bug.
+    /// Run the operator with the named planted bug.
     Planted(String),
-    /// Somebody knows that it fails, and says where.
+    /// The scenario is a known failure; the text says where it is tracked.
     Known(String),
     /// Clients connect over TLS.
     Tls,
-    /// The user says nothing of how large the database may become.
+    /// The spec sets no database quota, so the quota follows the volume size.
     QuotaFollows,
-    /// From where volumes can be reached.
+    /// Volume topology: which nodes can mount a volume.
     VolumesIn(Reach),
-    /// There is a node for the control plane alone.
+    /// The Kubernetes cluster has a dedicated control plane node.
     ControlPlane,
-    /// A mesh adds a container to pods.
+    /// A service mesh injects a sidecar container into pods.
     Mesh,
-    /// Pods without an owner are refused.
+    /// An admission policy rejects pods without an owner.
     OwnedPodsOnly,
     /// A setting of the infrastructure.
     Environment(Setting),
     /// Actions may overlap in any way, and the oracles check the result.
     Unscripted,
     Step(String),
-    /// The last part begins.
+    /// Starts the `finally` section.
     Finally,
     Do(Action),
     Expect(Expectation),
 }
 
-/// One row of the table.
+/// A sentence pattern of the scenario language, with its help text and statement builder.
 pub struct Sentence {
-    /// The wording. `<slot>` stands for a value, `a|b` for either word.
+    /// The pattern. `<slot>` stands for a value, `a|b` for either word.
     pub form: Cow<'static, str>,
-    /// Where it may stand.
+    /// The file sections that allow this sentence.
     pub places: &'static [Place],
-    /// What it means, in one line.
+    /// One-line description for the help output.
     pub meaning: &'static str,
-    /// What it becomes with these values; `None` if they are not those of its slots.
+    /// Builds the statement from the slot values.
     pub(super) make: Make,
 }
 
-/// How a sentence becomes a statement.
+/// The way a matched sentence is converted to a [`Statement`].
 pub(super) enum Make {
-    /// It says always the same.
+    /// A fixed statement that takes no values.
     Always(Statement),
-    /// It says this of its values.
+    /// Builds a statement from the slot values.
     Statement(fn(&[Value]) -> Option<Statement>),
-    /// With its values, somebody does this.
+    /// Builds an action from the slot values.
     Action(fn(&[Value]) -> Option<Action>),
-    /// A user does this, with the sentence's values.
+    /// Builds a user action from this definition and the slot values.
     Deed(&'static actions::Row),
-    /// With its values, this must hold.
+    /// Builds an expectation from the slot values.
     Expectation(fn(&[Value]) -> Option<Expectation>),
-    /// It is this fault, with the sentence's values in their places.
+    /// Builds a fault by filling this template with the slot values.
     Fault(Fault),
-    /// It is the fault at its end, as soon as this is seen.
+    /// Injects the fault that ends the sentence as soon as this situation is observed.
     When(chaos::fault::Situation),
 }
 
@@ -99,7 +96,7 @@ impl Sentence {
         Self { form: Cow::Borrowed(form), places, meaning, make }
     }
 
-    /// The statement with these values.
+    /// Builds the statement, or returns `None` if `values` do not match the sentence's slots.
     pub(super) fn make(&self, values: &[Value]) -> Option<Statement> {
         match &self.make {
             Make::Always(statement) => Some(statement.clone()),
@@ -113,22 +110,22 @@ impl Sentence {
     }
 }
 
-/// Begins the last part of a file.
+/// The `finally` keyword, which starts the last section of a scenario file.
 static FINALLY: Sentence = Sentence::new(
     "finally",
     &[Place::Step],
-    "what must hold when all is over",
+    "starts the checks that run after the last step",
     Make::Always(Statement::Finally),
 );
 
-/// Every sentence of the language.
+/// Returns all sentence patterns of the scenario language.
 pub fn sentences() -> impl Iterator<Item = &'static Sentence> {
     let written = heading::SENTENCES.iter().chain(deeds::sentences());
     let written = written.chain(expectations::SENTENCES);
     written.chain(faults::sentences()).chain([&FINALLY])
 }
 
-/// The value of a sentence that has one duration.
+/// Returns the duration if it is the only value.
 fn span(values: &[Value]) -> Option<Span> {
     match values {
         [Value::Span(span)] => Some(*span),
@@ -136,7 +133,7 @@ fn span(values: &[Value]) -> Option<Span> {
     }
 }
 
-/// A form as people write it: `expect SIZE members within DURATION`.
+/// Formats a sentence pattern for help output, such as `expect SIZE members within DURATION`.
 #[must_use]
 pub fn wording(form: &str) -> String {
     let words = form.split(' ').map(|part| match part.strip_prefix('<') {

@@ -1,4 +1,4 @@
-//! The entries that every report of a campaign has, independent of its format.
+//! Failures, coverage and problems of a campaign, shared by all report formats.
 
 use super::{Campaign, NOTHING_TESTED};
 use crate::fuzz::{
@@ -8,17 +8,17 @@ use crate::fuzz::{
     tally::Tally,
 };
 
-/// Seeds that a line lists. The JSON document has all of them.
+/// The maximum number of seeds listed on one line. The JSON report has all of them.
 const MAX_SEEDS: usize = 50;
 
-/// A cause of failure, or a scenario file that failed.
+/// A report entry for one failure cause or one failed scenario file.
 pub(in crate::show) struct Failure {
     pub name: String,
     pub verdict: String,
     pub reason: String,
     pub details: Vec<String>,
     pub reproduce: String,
-    /// The seed of the example, for a generated scenario.
+    /// The seed of the example run, if the scenario was generated.
     pub seed: Option<u64>,
 }
 
@@ -27,7 +27,10 @@ impl Failure {
         let attempt = &found.attempt;
         let mut details = attempt.explanation.clone();
         if found.tried > 0 {
-            details.push(format!("smallest of {} tried: {} faults", found.tried, found.faults));
+            details.push(format!(
+                "smallest of {} shrink attempts: {} faults",
+                found.tried, found.faults
+            ));
         }
         if found.shrink_skipped {
             details.push(
@@ -62,7 +65,7 @@ impl Failure {
         }
     }
 
-    /// The failure without its name: the reason, the details and the command that reproduces it.
+    /// Returns the lines below the failure's name: the reason, the details and the command that reproduces it.
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = vec![format!("{}: {}", self.verdict, self.reason)];
         lines.extend(self.details.iter().cloned());
@@ -71,7 +74,7 @@ impl Failure {
     }
 }
 
-/// The failed scenario files, then one entry per cause.
+/// Returns one entry per failed scenario file, then one per failure cause.
 pub(in crate::show) fn failures(scenarios: &[FailedScenario], found: &[Found]) -> Vec<Failure> {
     let groups = by_cause(found);
     scenarios.iter().map(Failure::of_scenario).chain(groups.iter().map(Failure::of_group)).collect()
@@ -93,7 +96,7 @@ pub(in crate::show) fn known_cause(known: &KnownCause) -> String {
     format!("known to fail: {note} ({file}): {}: {cause}; {}", cause.verdict, seeds(&known.seeds))
 }
 
-/// One line each for planner rules, actions, waiting reasons and faults.
+/// Returns one coverage line each for planner rules, actions, waiting reasons and faults.
 pub(in crate::show) fn coverage(tally: &Tally) -> Vec<String> {
     let sections = tally.coverage.sections().map(|section| {
         let (reached, total) = (section.reached.len(), section.total);
@@ -141,7 +144,7 @@ impl Campaign<'_> {
         problems
     }
 
-    /// The counts that follow the verdict.
+    /// Returns the summary counts that are printed after the verdict.
     pub(in crate::show) fn headline(&self) -> String {
         let tally = self.tally;
         let mut parts = vec![format!("{} of {} runs failed", tally.new_failures(), tally.runs)];

@@ -1,37 +1,34 @@
-//! The little SVG that is needed.
-//!
-//! Owns: shapes as text, and the scale from time to pixels.
-//! Always holds: every text is escaped; a shape with a hint shows it when pointed at.
+//! A minimal SVG writer that maps time to pixels. All text is escaped, and a shape's `hint` becomes its tooltip.
 
 use std::{fmt::Write, time::Duration};
 
 use super::escape;
 
-/// Room for names on the left, and for the last label on the right.
+/// Margins in pixels: lane names on the left, the last axis label on the right.
 const LEFT: f64 = 200.0;
 const RIGHT: f64 = 24.0;
 
-/// How far it shrinks with the window: less could not be read.
+/// The minimum zoom factor in a narrow window. Smaller text would be unreadable.
 const SMALLEST: f64 = 0.8;
 
-/// A drawing that grows downwards.
+/// An SVG drawing with a horizontal time axis. Lanes are added from top to bottom.
 pub(super) struct Canvas {
     shapes: String,
-    /// Names of lanes on the right, for windows that show only the end.
+    /// Lane names repeated on the right, for narrow windows that show only the end of the chart.
     names: Vec<((f64, f64), String)>,
-    /// The time at its left end.
+    /// The time at the left edge.
     from: Duration,
-    /// Pixels of a second.
+    /// Pixels per second.
     scale: f64,
     left: f64,
     width: f64,
 }
 
 impl Canvas {
-    /// An empty one for the time in between, with room for names on the left.
+    /// Creates an empty canvas for the time from `from` to `to`.
     pub(super) fn new(from: Duration, to: Duration) -> Self {
         let seconds = to.saturating_sub(from).as_secs_f64().max(1.0);
-        // Short runs fill a screen; long ones may be scrolled, up to a few screens.
+        // Short runs fill one screen; long runs scroll, up to a few screens.
         let drawn = (seconds * 9.0).clamp(1100.0, 6000.0);
         Self {
             shapes: String::new(),
@@ -47,7 +44,7 @@ impl Canvas {
         self.left + at.saturating_sub(self.from).as_secs_f64() * self.scale
     }
 
-    /// The right end of time.
+    /// Returns the x coordinate of the end of the time axis.
     pub(super) fn right(&self) -> f64 {
         self.width - RIGHT
     }
@@ -82,7 +79,7 @@ impl Canvas {
         );
     }
 
-    /// A line that goes from value to value in steps.
+    /// Draws a step line through `points`.
     pub(super) fn steps(&mut self, points: &[(f64, f64)], style: &str) {
         let mut path = String::new();
         for (index, (x, y)) in points.iter().enumerate() {
@@ -102,7 +99,7 @@ impl Canvas {
         );
     }
 
-    /// Text; `style` sets what is not black and to the right of the place.
+    /// Draws text, black and left-aligned unless `style` overrides that.
     pub(super) fn text(&mut self, (x, y): (f64, f64), text: &str, style: &str) {
         let _ = writeln!(
             self.shapes,
@@ -111,7 +108,7 @@ impl Canvas {
         );
     }
 
-    /// The name of a lane, on the left; and on the right, where a narrow window shows only that.
+    /// Draws a lane's name on the left, and also on the right for narrow windows.
     pub(super) fn name(&mut self, y: f64, text: &str) {
         let at = (self.left - 8.0, y);
         self.text(at, text, "text-anchor=\"end\" fill=\"#445\"");
@@ -119,7 +116,7 @@ impl Canvas {
         self.names.push((end, text.to_owned()));
     }
 
-    /// The whole drawing, so many pixels high.
+    /// Returns the finished SVG, `height` pixels high.
     pub(super) fn finish(mut self, height: f64) -> String {
         for (end, name) in std::mem::take(&mut self.names) {
             self.text(end, &name, "class=\"narrow\"");

@@ -1,7 +1,5 @@
-//! What is gathered of a run so that it can be drawn.
-//!
-//! Owns: snapshots, without those that show nothing new, and marks, with faults from begin to end.
-//! Always holds: a fault that never ended lasts until the end of the run.
+//! Collects the data for a run's timeline chart: cluster snapshots (without duplicates), faults, user actions and
+//! violations.
 
 use std::time::Duration;
 
@@ -14,19 +12,19 @@ pub struct Chronicle {
     marks: Vec<Mark>,
 }
 
-/// A fault and how long it lasted.
+/// The time range during which a fault was active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bar {
     pub from: Duration,
-    /// When it ended; none for as long as nobody said so.
+    /// The end time, or `None` if the fault has not ended. It is then drawn to the end of the run.
     pub to: Option<Duration>,
     pub what: String,
-    /// The pod that it hit, if any.
+    /// The pod that the fault targeted, if any.
     pub whom: Option<String>,
 }
 
 impl Chronicle {
-    /// Notes what an event tells, if it can be drawn.
+    /// Records an event if the chart shows it.
     pub fn hear(&mut self, event: &Event) {
         match event {
             Event::Looked(snapshot) => self.snapshot(snapshot),
@@ -58,11 +56,11 @@ impl Chronicle {
         }
     }
 
-    /// What there is of the time from then on.
+    /// Returns the part of the log from `from` onwards.
     #[must_use]
     pub fn since(&self, from: Duration) -> Self {
         let before = self.snapshots.iter().rfind(|it| it.at <= from);
-        // What was written before is not written again.
+        // Carry over the cluster state, but not the earlier writes.
         let first =
             before.map(|it| ClusterSnapshot { at: from, writes: Default::default(), ..it.clone() });
         let later = self.snapshots.iter().filter(|it| it.at > from).cloned();
@@ -75,7 +73,7 @@ impl Chronicle {
         }
     }
 
-    /// What there is of the time up to then.
+    /// Returns the part of the log up to `end`.
     #[must_use]
     pub fn until(&self, end: Duration) -> Self {
         let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();
@@ -86,19 +84,19 @@ impl Chronicle {
         }
     }
 
-    /// What was seen, in order.
+    /// Returns the cluster snapshots in chronological order.
     #[must_use]
     pub fn snapshots(&self) -> &[ClusterSnapshot] {
         &self.snapshots
     }
 
-    /// The faults, in the order in which they began.
+    /// Returns the faults, ordered by start time.
     #[must_use]
     pub fn faults(&self) -> &[Bar] {
         &self.faults
     }
 
-    /// What the user did, and what was violated.
+    /// Returns the user actions and invariant violations.
     #[must_use]
     pub fn marks(&self) -> &[Mark] {
         &self.marks

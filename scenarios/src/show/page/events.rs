@@ -1,20 +1,18 @@
-//! What happened, as text.
-//!
-//! Owns: the list of events, by step, and what of it is folded.
-//! Always holds: nothing is left out; the last events before the end are open.
+//! Renders the HTML list of a run's events, by step. Long lists are collapsed except for the run's last events; none is
+//! omitted.
 
 use std::{collections::BTreeMap, fmt::Write};
 
 use super::{escape, seconds};
 use crate::report::{Moment, Report, StepReport};
 
-/// Events that stay open before the end of the last step.
+/// The maximum number of events shown expanded per step.
 const OPEN: usize = 40;
 
-/// Events that are told on top of the page.
+/// The number of events before the first violation that are shown at the top of the page.
 const JUST_BEFORE: usize = 8;
 
-/// From so many on, an event is one that repeats.
+/// The minimum number of occurrences for an event to be summarized as repeated.
 const REPEATS: usize = 10;
 
 pub(super) fn list(report: &Report) -> String {
@@ -28,7 +26,7 @@ pub(super) fn list(report: &Report) -> String {
         // Writing to a String cannot fail.
         let _ = writeln!(html, "<h3>{}</h3>", escape(&step.title));
         if is_last && !earlier.is_empty() {
-            let _ = writeln!(html, "<details>\n<summary>{folded} events before</summary>");
+            let _ = writeln!(html, "<details>\n<summary>{folded} earlier events</summary>");
             table(&mut html, earlier);
             html.push_str("</details>\n");
         }
@@ -46,7 +44,7 @@ pub(super) fn list(report: &Report) -> String {
     html
 }
 
-/// The last events up to the first broken rule, but for the status, which is told beside them.
+/// Renders the last events before the first violation. Status changes are left out because they are shown separately.
 pub(super) fn just_before(report: &Report) -> String {
     let Some(violation) = report.violations.first() else { return String::new() };
     let all = report.steps.iter().flat_map(|step| &step.timeline);
@@ -55,12 +53,12 @@ pub(super) fn just_before(report: &Report) -> String {
     };
     let mut last: Vec<Moment> = all.rev().filter(led_there).take(JUST_BEFORE).cloned().collect();
     last.reverse();
-    let mut html = String::from("<h2>Just before</h2>\n");
+    let mut html = String::from("<h2>Just before the violation</h2>\n");
     table(&mut html, &last);
     html
 }
 
-/// What happened again and again says more by its number than by its moments.
+/// Writes a count for each event that occurred at least `MIN_REPEATS` times.
 fn repeated(html: &mut String, steps: &[StepReport]) {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for moment in steps.iter().flat_map(|step| &step.timeline) {
@@ -87,7 +85,7 @@ fn table(html: &mut String, moments: &[Moment]) {
     html.push_str("</table>\n");
 }
 
-/// How a line of the timeline is coloured, by its first word.
+/// Returns the CSS class of a timeline entry, chosen by its first word.
 fn class_of(what: &str) -> &'static str {
     match what.split([' ', ':']).next() {
         Some("fault") => "fault",
@@ -124,7 +122,7 @@ mod tests {
         let report = Report { steps, ..Report::sample() };
         let html = list(&report);
         assert!(html.contains("53 times: event 0") && html.contains("52 times: event 1"), "{html}");
-        assert!(html.contains("<summary>60 events before</summary>"), "{html}");
+        assert!(html.contains("<summary>60 earlier events</summary>"), "{html}");
         let (_, open) = html.rsplit_once("</details>").expect("something is folded");
         assert_eq!(open.matches("<tr").count(), OPEN);
         assert_eq!(html.matches("<tr").count(), 105, "nothing is left out");

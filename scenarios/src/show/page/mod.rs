@@ -1,11 +1,9 @@
-//! One page with a picture of a run, for people.
+//! Renders the HTML report of one run: verdict, timeline chart, scenario and events.
 //!
-//! Owns: the HTML document: verdict, picture, scenario, and all that happened, in order.
-//! Always holds: the page needs nothing but itself: no script, no other file; whatever is shown as
-//! text is escaped.
+//! Invariants: the page needs no scripts or other files; all text is escaped.
 //!
-//! Reading order: this file, [`chronicle`] (what is gathered while a run goes), `picture` (what is
-//! drawn where), `canvas` (the SVG), `events` (what happened, as text), `writes` (the rule behind each write).
+//! [`run_log`] collects the data during the run, `chart` lays it out, `canvas` writes the SVG, `events` lists the
+//! events, and `writes` names the planner rule behind each write.
 
 mod canvas;
 pub mod chronicle;
@@ -22,10 +20,10 @@ use crate::{
     scenario::Scenario,
 };
 
-/// What fits on a screen.
+/// The length of the detail chart at the end of a run. Two minutes fit on one screen.
 const THE_END: Duration = Duration::from_secs(120);
 
-/// The page of a run.
+/// Renders the HTML report of a run.
 #[must_use]
 pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> String {
     let subject = &report.subject;
@@ -38,10 +36,11 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
     // Writing to a String cannot fail.
     let _ = write!(
         html,
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{}</title>\n\
-         <style>{STYLE}</style>\n</head>\n<body>\n<h1>{} <span class=\"{class}\">{}</span></h1>\n\
-         <p class=\"setting\">world {}, seed {}, etcd {}, {} in the world</p>\n",
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
+         name=\"viewport\" \
+         content=\"width=device-width\">\n<title>{}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>{} \
+         <span class=\"{class}\">{}</span></h1>\n<p class=\"setting\">world {}, seed {}, etcd \
+         {}, {} scenario time</p>\n",
         escape(&title),
         escape(&subject.scenario),
         report.verdict.to_string().to_uppercase(),
@@ -71,13 +70,16 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
     );
     if early.is_some() {
         let all = writes::table(chronicle) + &events::list(report);
-        let _ =
-            writeln!(html, "<details>\n<summary>With all that followed</summary>\n{all}</details>");
+        let _ = writeln!(
+            html,
+            "<details>\n<summary>Full run, including events after the \
+                 violation</summary>\n{all}</details>"
+        );
     }
     html + "</body>\n</html>\n"
 }
 
-/// The report as far as the first broken rule, where the run went on for long after it.
+/// Returns the report truncated shortly after the first invariant violation, if the run continued beyond that.
 fn up_to_the_violation(report: &Report) -> Option<Report> {
     let took = report.violations.first()?.at + AFTERWARDS;
     if report.took <= took {
@@ -92,7 +94,7 @@ fn up_to_the_violation(report: &Report) -> Option<Report> {
     Some(early)
 }
 
-/// The end of the run, where a failure is, and all of it.
+/// Renders a detail chart of the end of the run or its first violation, followed by a chart of the whole run.
 fn pictures(report: &Report, early: Option<&Report>, chronicle: &Chronicle) -> String {
     let all = picture::draw(report, chronicle, Duration::ZERO);
     if let Some(early) = early {
@@ -100,10 +102,11 @@ fn pictures(report: &Report, early: Option<&Report>, chronicle: &Chronicle) -> S
             picture::draw(early, &chronicle.until(early.took), early.took.saturating_sub(THE_END));
         let whole = took(report.took);
         return format!(
-            "<h2>Until the rule was broken</h2>\n{first}<details>\n<summary>All {whole}</summary>\n{all}</details>\n"
+            "<h2>Up to the first violation</h2>\n{first}<details>\n<summary>All \
+             {whole}</summary>\n{all}</details>\n"
         );
     }
-    // Little more than the end needs no picture of its own.
+    // A run barely longer than the detail window needs only one chart.
     if report.took < THE_END.mul_f64(1.25) {
         return all;
     }
@@ -237,7 +240,7 @@ mod tests {
             "scenarios run x --seed 7",
             "create the cluster",
             "demo-0: leader",
-            "demo-0: runs, does not answer",
+            "demo-0: running, not responding",
             "a &lt;thing&gt;",
             "1 × MemberAdd</td><td>add members (AddLearner)</td>",
             "2 × PATCH configmaps</td><td>during: add members; promote learners</td>",
@@ -253,9 +256,11 @@ mod tests {
         let violations =
             vec![chaos::Violation { invariant: "a rule", at, evidence: String::new() }];
         let html = page(&Report { violations, ..long }, &scenario, &chronicle());
-        let (open, folded) = html.split_once("<details>").expect("what followed is folded");
-        assert!(open.contains("demo-0: leader") && !open.contains("demo-0: runs, does not answer"));
-        assert!(folded.contains("demo-0: runs, does not answer"));
+        let (open, folded) = html.split_once("<details>").expect("later events are collapsed");
+        assert!(
+            open.contains("demo-0: leader") && !open.contains("demo-0: running, not responding")
+        );
+        assert!(folded.contains("demo-0: running, not responding"));
         for word in ["<script", "src=", "href=", "url("] {
             assert!(!html.contains(word), "{word}");
         }

@@ -1,9 +1,7 @@
-//! What is drawn where.
+//! Lays out the timeline chart of a run.
 //!
-//! Owns: the lanes of the picture, from top to bottom: steps and the user, pods with their roles,
-//! the margin of quorum, READY, the status' conditions, faults, and what the operator wrote.
-//! Always holds: every lane has the same scale of time; a violation, and the failure of the run,
-//! crosses all of them.
+//! The lanes share one time axis. From top to bottom: steps, user actions, pod roles, quorum margin, ready members,
+//! status conditions, faults and operator writes. Violations and the run's failure are lines across all lanes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,10 +23,10 @@ use crate::{
 const LANE: f64 = 20.0;
 const GAP: f64 = 16.0;
 
-/// Letters of a reason that have room in the picture.
+/// The maximum number of characters of a failure reason shown in the chart.
 const LONGEST_REASON: usize = 150;
 
-/// The picture of a run from then on.
+/// Renders the timeline chart of a run, starting at `from`.
 pub(super) fn draw(report: &Report, chronicle: &Chronicle, from: Duration) -> String {
     let end = report.took.max(Duration::from_secs(1));
     let chronicle = &chronicle.since(from);
@@ -50,14 +48,14 @@ pub(super) fn draw(report: &Report, chronicle: &Chronicle, from: Duration) -> St
     drawing.canvas.finish(height) + &legend()
 }
 
-/// Text beside the picture, so that it wraps in a narrow window.
+/// Renders the legend as HTML outside the SVG, so that it wraps in a narrow window.
 fn legend() -> String {
     let roles =
         [Role::Leader, Role::Voter, Role::Learner, Role::Leaderless, Role::Silent, Role::Down];
     let entry =
         |sign, (fill, words)| format!("<span><b style=\"color: {fill}\">{sign}</b> {words}</span>");
     let roles = roles.map(|role| entry('■', look_of(role))).concat();
-    let writes = entry('●', ("#6d28d9", "writes of the operator since the look before"));
+    let writes = entry('●', ("#6d28d9", "operator writes since the previous observation"));
     format!("<p class=\"legend\">{roles}{writes}</p>\n")
 }
 
@@ -69,11 +67,11 @@ struct Drawing<'a> {
     chronicle: &'a Chronicle,
 }
 
-/// How high a curve is at one look.
+/// Extracts a curve's value from a cluster snapshot.
 type Height = fn(&ClusterSnapshot) -> u32;
 
 impl Drawing<'_> {
-    /// What the user did, each in the first row that has room for it.
+    /// Draws the user's actions, each in the first row that has room for it.
     fn user(&mut self) {
         self.y = 34.0;
         let marks = self.chronicle.marks().iter();
@@ -117,14 +115,14 @@ impl Drawing<'_> {
         self.y += GAP;
     }
 
-    /// How many more voters may fail: below zero there is no majority.
+    /// Draws how many more voters may fail. Below zero, quorum is lost.
     fn margin(&mut self) {
         const UNIT: f64 = 12.0;
         let zero = self.y + 3.0 * UNIT;
         for (from, to, margin) in self.spans(|snapshot| snapshot.margin) {
             let (x, width) = (self.canvas.x(from), self.width(from, to));
             let (height, fill, hint) = match margin {
-                None => (UNIT, "#e5e7eb", "nobody tells the membership".to_owned()),
+                None => (UNIT, "#e5e7eb", "no member reports the membership".to_owned()),
                 Some(margin) if margin < 0 => (
                     UNIT * -margin as f64,
                     "#c0262d",
@@ -167,11 +165,11 @@ impl Drawing<'_> {
             self.canvas.steps(&points, style);
         }
         self.rule(zero);
-        self.canvas.name(zero, "READY (– – wanted)");
+        self.canvas.name(zero, "READY (– – desired)");
         self.y = zero + GAP;
     }
 
-    /// What the status says of each condition, with its reason where that is not as it should be.
+    /// Draws one lane per status condition, labelled with the reason while the condition is unhealthy.
     fn conditions(&mut self) {
         let snapshots = self.chronicle.snapshots().iter();
         let kinds: BTreeSet<&str> =
@@ -229,7 +227,7 @@ impl Drawing<'_> {
         }
     }
 
-    /// A row for each kind of call, a dot where it was made.
+    /// Draws one row per kind of write call, with a dot for each time it was made.
     fn writes(&mut self) {
         let snapshots = self.chronicle.snapshots();
         let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
@@ -304,7 +302,7 @@ impl Drawing<'_> {
             let x = self.canvas.x(mark.at);
             let style = "stroke=\"#c0262d\" stroke-width=\"2\"";
             self.canvas.line((x, 20.0), (x, bottom), style);
-            // Towards the middle, so that it is not cut off.
+            // Extend the label towards the middle so that it is not clipped.
             let anchor =
                 if x > (self.canvas.left() + self.canvas.right()) / 2.0 { "end" } else { "start" };
             let style = format!("fill=\"#c0262d\" font-weight=\"700\" text-anchor=\"{anchor}\"");
@@ -315,7 +313,7 @@ impl Drawing<'_> {
         }
     }
 
-    /// Where a run ended that broke no rule, and did not pass.
+    /// Marks the end of a run that failed without violating an invariant.
     fn failure(&mut self, report: &Report, bottom: f64) {
         let reason = report.reason.as_ref().filter(|_| report.violations.is_empty());
         let Some(reason) = reason else { return };
@@ -327,7 +325,7 @@ impl Drawing<'_> {
         self.y += 15.0;
     }
 
-    /// Runs of equal values, each with its begin and end.
+    /// Groups consecutive snapshots with an equal `value` into `(start, end, value)` spans.
     fn spans<T: PartialEq>(
         &self,
         value: impl Fn(&ClusterSnapshot) -> T,
@@ -359,24 +357,24 @@ impl Drawing<'_> {
     }
 }
 
-/// Fill and words of a role.
+/// Returns the fill colour and label for a role.
 fn look_of(role: Role) -> (&'static str, &'static str) {
     match role {
         Role::Leader => ("#14532d", "leader"),
         Role::Voter => ("#5aa469", "voter"),
         Role::Learner => ("#5b9bd5", "learner"),
-        Role::Leaderless => ("#e3b341", "knows of no leader"),
-        Role::Silent => ("#e08c8c", "runs, does not answer"),
-        Role::Down => ("#d5d9df", "does not run"),
+        Role::Leaderless => ("#e3b341", "has no leader"),
+        Role::Silent => ("#e08c8c", "running, not responding"),
+        Role::Down => ("#d5d9df", "not running"),
     }
 }
 
-/// About how wide a text is.
+/// Estimates the width of `text` in pixels.
 fn width_of(text: &str) -> f64 {
     text.chars().count() as f64 * 5.9
 }
 
-/// The first row that has room for each span, and how many rows there are.
+/// Assigns each span to the first row with room for it. Returns the row indexes and the row count.
 fn stack(spans: impl Iterator<Item = (f64, f64)>) -> (Vec<usize>, usize) {
     let mut ends: Vec<f64> = Vec::new();
     let rows = spans

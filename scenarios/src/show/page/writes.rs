@@ -1,23 +1,23 @@
-//! The operator's writes, each with the planner rule behind it.
+//! Renders the operator's write calls, each with the planner rule that caused it.
 
 use std::fmt::Write;
 
 use super::{chronicle::Chronicle, escape, seconds};
 use crate::{overheard::Plans, run::ClusterSnapshot};
 
-/// The last writes, which are not folded.
+/// The number of most recent writes that are shown expanded.
 const OPEN: usize = 15;
 
-/// The writes of a snapshot with their counts. Lease renewals and events do not change the cluster.
+/// Returns a snapshot's write calls with their counts. Skips Leases and Events, which do not change the cluster.
 pub(super) fn of(snapshot: &ClusterSnapshot) -> impl Iterator<Item = (&str, u64)> {
     let writes = snapshot.writes.iter().map(|(call, count)| (call.as_str(), *count));
     writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
 }
 
-/// Names the rule behind a call, or returns `None` if no plan was captured.
+/// Returns the planner rule that caused a call, or `None` if no plan was captured.
 ///
-/// A call that carries out an action belongs to that action's rule. Any other write, such as one of
-/// the status, is listed with the rules that the operator followed since the previous observation.
+/// A call that carries out an action belongs to that action's rule. Any other write, such as a status update, is listed
+/// with the rules that the operator followed since the previous observation.
 pub(super) fn rule_behind(call: &str, plans: &Plans) -> Option<String> {
     let acting = plans.that_make(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
@@ -37,7 +37,7 @@ fn joined(names: impl Iterator<Item = String>) -> Option<String> {
     (!names.is_empty()).then(|| names.join("; "))
 }
 
-/// The table of writes; empty if no plan was captured, as with an operator in another process.
+/// Renders the table of writes. It is empty if no plan was captured, as with an operator in another process.
 pub(super) fn table(chronicle: &Chronicle) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
     for snapshot in chronicle.snapshots() {

@@ -1,8 +1,7 @@
-//! A run on a real cluster, from moving in to leaving.
+//! Runs a scenario on a real Kubernetes cluster, from setup to teardown.
 //!
-//! Owns: the order in which the parts are made and taken down.
-//! Always holds: what was made is taken down and what was broken is mended however the run ends:
-//! passed, failed, panicked or interrupted.
+//! Invariants: faults are undone and created objects are removed whether the run passes, fails, panics or is
+//! interrupted.
 
 mod told;
 mod world;
@@ -44,13 +43,14 @@ use crate::{
     world::{CannotBegin, OperatorWire},
 };
 
-/// Time that an interrupted run has to end by itself; it may hang on an API server that is frozen.
+/// The time that an interrupted run gets to finish. It may be stuck on a frozen API server.
 const ENDING: Duration = Duration::from_secs(10);
 
-/// Runs a scenario on a real cluster.
+/// Runs a scenario on a real Kubernetes cluster.
 ///
 /// # Errors
-/// When there is no cluster to run it on.
+///
+/// Fails if no usable cluster is available.
 pub fn run(
     options: &KubeOptions,
     commands: &Commands,
@@ -63,7 +63,7 @@ pub fn run(
         .build()
         .map_err(|error| CannotBegin(format!("failed to start the world: {error}")))?;
     let ran = runtime.block_on(visit(options, commands, request, tell));
-    // Watches that wait for an API server that does not answer are of no interest any more.
+    // Do not wait for watches that are stuck on an unresponsive API server.
     runtime.shutdown_background();
     ran
 }
@@ -75,7 +75,7 @@ async fn visit(
     tell: Tell<'_>,
 ) -> Result<Ran, CannotBegin> {
     let scenario = &request.scenario;
-    // Before anything is made, so that a signal during the start is not lost.
+    // Listen before creating anything, so that a signal during setup is not lost.
     let mut signals = Signals::listen()?;
     let connection = Connection::open(options).await?;
     surroundings::check(&connection.kube, &scenario.surroundings).await?;
@@ -102,11 +102,11 @@ async fn visit(
     }
     let passed = matches!(&lived, Ok(Ok(ran)) if ran.outcome.verdict == Verdict::Pass);
     if options.keep && !passed {
-        eprintln!("kept as it is: namespace {}", namespace.name);
+        eprintln!("kept namespace {} for inspection", namespace.name);
     } else {
         let left = tokio::select! {
             left = namespace.leave(&scenario.cluster.name, &WITH_CLAIMS, request.adapter.as_deref()) => left,
-            () = signals.next() => Err(format!("left as it is: namespace {}", namespace.name)),
+            () = signals.next() => Err(format!("cleanup was interrupted; namespace {} was left behind", namespace.name)),
         };
         if let Err(why) = left {
             eprintln!("{why}");
@@ -115,7 +115,7 @@ async fn visit(
     lived.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Makes all that a run needs in its namespace.
+/// Creates the world and the user for a run in its namespace.
 async fn settle(
     options: &KubeOptions,
     commands: &Commands,
@@ -123,7 +123,7 @@ async fn settle(
     namespace: &RunNamespace,
     Request { scenario, adapter, .. }: &Request,
 ) -> Result<(Arc<KubeWorld>, User), CannotBegin> {
-    #[expect(clippy::disallowed_methods, reason = "a world in real time begins now")]
+    #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let (kube, namespace) = (connection.kube.clone(), namespace.name.as_str());
     let reach = Arc::new(Reach::start(connection, namespace, options.reach));
@@ -173,24 +173,24 @@ async fn live(
     Ok(Ran { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
-/// What was seen of the status, and from where.
+/// Summarizes the status samples, and how the pods were reached.
 fn seen(world: &KubeWorld) -> String {
     let found = world.sampler.found();
     let way = match world.reach.way() {
-        Some(Way::Direct) => "by their addresses",
+        Some(Way::Direct) => "directly by IP address",
         Some(Way::Forward) => "through kubectl port-forward",
         None => "at no time",
     };
     format!(
-        "status sampled {} times ({} without an answer): READY was above the pods that ran for {} \
-         ms at most; pods were reached {way}",
+        "status sampled {} times ({} without a response): READY exceeded the number of running \
+         pods for at most {} ms; pods were reached {way}",
         found.samples,
         found.unanswered,
         found.longest_false.as_millis(),
     )
 }
 
-/// Asks the run to end on a signal; completes when it had its time, or on a second signal.
+/// Sets `flag` on the first signal. Completes after `SHUTDOWN_GRACE_PERIOD` or on a second signal.
 async fn interruption(signals: &mut Signals, flag: &AtomicBool) {
     signals.next().await;
     flag.store(true, Ordering::Relaxed);
@@ -209,7 +209,7 @@ impl Signals {
     fn listen() -> Result<Self, CannotBegin> {
         let listen = |kind| {
             signal(kind)
-                .map_err(|error| CannotBegin(format!("failed to wait for signals: {error}")))
+                .map_err(|error| CannotBegin(format!("failed to install signal handlers: {error}")))
         };
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,

@@ -1,4 +1,4 @@
-//! What a command of the host is told.
+//! The variables that are passed to the host's fault injection commands.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 use crate::kubernetes::commands::Told;
 
-/// Name, node, address and container of a pod.
+/// Returns the `POD`, `NODE`, `POD_IP` and `CONTAINER_ID` variables for a pod.
 pub(super) fn about(pod: &Pod) -> Told {
     let status = pod.status.clone().unwrap_or_default();
     let containers = status.container_statuses.unwrap_or_default();
@@ -15,14 +15,14 @@ pub(super) fn about(pod: &Pod) -> Told {
         ("POD", pod.metadata.name.clone()),
         ("NODE", pod.spec.as_ref().and_then(|spec| spec.node_name.clone())),
         ("POD_IP", status.pod_ip),
-        // `containerd://0123...`: the runtime's name is of no use to the runtime.
+        // Strip the scheme from `containerd://0123...`: the runtime expects the bare ID.
         ("CONTAINER_ID", container.map(|id| id.rsplit('/').next().unwrap_or_default().to_owned())),
     ];
     let known = values.into_iter();
     known.filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
-/// The address of this machine that packets to a pod come from. Nothing is sent.
+/// Returns the source address that this machine uses to reach `pod`. No packet is sent.
 pub(super) fn this_machine(pod: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = if pod.is_ipv4() {
         std::net::Ipv4Addr::UNSPECIFIED.into()

@@ -1,7 +1,7 @@
-//! What can be done in a real cluster: by its user, by the operator's owner, and by the host with its table of commands.
+//! The [`World`] implementation for a real Kubernetes cluster. Most faults run commands that the host provides.
 //!
-//! Always holds: the way back is known to be there before anything is broken. Only the calls of an operator in this
-//! process are counted; those of others are not seen from here.
+//! Invariants: a fault starts only if the command that undoes it is available. Operator calls are counted only if the
+//! operator runs in this process.
 
 use std::{
     net::IpAddr,
@@ -35,29 +35,29 @@ use crate::{
     world::{Calls, Done, OperatorWire, Packets, Strike, World, WorldFailed, lacks},
 };
 
-/// Time for which the API server may refuse to answer before a look at it fails.
+/// How long requests to the API server may keep failing before an observation fails.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A real cluster, with this machine as the user's.
+/// A real Kubernetes cluster, with this machine as the user's.
 pub(super) struct KubeWorld {
     pub(super) kube: kube::Client,
     pub(super) namespace: String,
     pub(super) commands: Commands,
     pub(super) reach: Arc<Reach>,
     pub(super) operator: Arc<Operator>,
-    /// Under the operator's calls, if it runs in this process.
+    /// Intercepts the operator's calls, if it runs in this process.
     pub(super) wire: Arc<OperatorWire>,
     pub(super) adapter: Option<Arc<Adapter>>,
     pub(super) sampler: Sampler,
     pub(super) clock: Clock,
-    /// The user's tasks, which end with the visit.
+    /// The user's background tasks, which are aborted when the run ends.
     pub(super) tasks: Mutex<JoinSet<()>>,
-    /// Whether somebody wants the run to end.
+    /// Whether a signal has asked the run to stop.
     pub(super) interrupted: Arc<AtomicBool>,
 }
 
 impl KubeWorld {
-    /// Runs a command that another one ends.
+    /// Runs the `begin` command, after registering `end` as its undo step.
     async fn lasting(&self, it: &Strike, (begin, end): (Offer, Offer), told: Told) -> Done {
         self.commands.need(begin)?;
         self.will_run(it, end, told.clone())?;
@@ -74,7 +74,7 @@ impl KubeWorld {
         Ok(())
     }
 
-    /// What is told about the pod that is hit.
+    /// Returns the command variables, including those of the fault's target pod.
     async fn told_of(&self, it: &Strike) -> Result<Told, WorldFailed> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
         let pod = pods.get(&it.victim.pod).await;
@@ -84,7 +84,7 @@ impl KubeWorld {
         Ok(told)
     }
 
-    /// What is told in any case.
+    /// Returns the variables that every host command receives.
     fn told(&self) -> Told {
         let mut told =
             vec![("NAMESPACE", self.namespace.clone()), ("NODES", self.reach.nodes().join(" "))];
@@ -92,7 +92,8 @@ impl KubeWorld {
         told
     }
 
-    /// Whom a member that is cut off cannot reach: the other pods of the namespace, the operator's and this machine.
+    /// Returns the addresses that a partitioned member cannot reach: the other pods in the namespace, the operator and
+    /// this machine.
     fn others(&self, own: IpAddr) -> Vec<IpAddr> {
         let addresses = self.reach.addresses();
         let mut others: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
@@ -165,7 +166,9 @@ impl World for KubeWorld {
 
     fn wire(&self) -> Result<&Arc<OperatorWire>, WorldFailed> {
         let is_seen = self.operator.is_in_process();
-        is_seen.then_some(&self.wire).ok_or_else(|| lacks(" (with --operator in-process it can)"))
+        is_seen
+            .then_some(&self.wire)
+            .ok_or_else(|| lacks(" (supported with --operator in-process)"))
     }
 
     async fn kill_operator(&self) -> Done {
@@ -207,8 +210,7 @@ impl World for KubeWorld {
         self.lasting(it, (Offer::Pause, Offer::Resume), self.told_of(it).await?).await
     }
 
-    /// The node that it is on still reaches it, so its probes go on, as in real life when an overlay
-    /// network fails.
+    /// Partitions the member. Its own node still reaches it, so probes keep passing, as when an overlay network fails.
     async fn disturb(&self, it: &Strike, packets: Packets) -> Done {
         let Packets::Lost { to, from } = packets else {
             return Err(lacks(""));
@@ -217,7 +219,10 @@ impl World for KubeWorld {
         let addresses = self.reach.addresses();
         let own = addresses.iter().find(|(uid, _)| *uid == it.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
-            WorldFailed::Etcd(format!("the pod {} has no address to cut off", it.victim.pod))
+            WorldFailed::Etcd(format!(
+                "cannot partition pod {}: it has no IP address",
+                it.victim.pod
+            ))
         })?;
         self.will_run(it, Offer::Heal, self.told())?;
         for other in self.others(own) {
@@ -245,8 +250,8 @@ impl World for KubeWorld {
         self.lasting(it, offers, self.told_of(it).await?).await
     }
 
-    /// Pulls the plug of a node and deletes its Node. At the end of the run it is powered on again,
-    /// and its kubelet registers it anew: the host's machines are not ours to throw away.
+    /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its
+    /// kubelet re-registers it.
     async fn remove_node(&self, it: &Strike) -> Done {
         self.power(it, Power::Off).await?;
         let nodes: Api<Node> = Api::all(self.kube.clone());
