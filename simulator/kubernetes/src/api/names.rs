@@ -1,7 +1,6 @@
-//! Names of objects: which are acceptable, and making them up.
+//! Validates object names (DNS-1123, DNS-1035) with kube-apiserver's error text, and generates names and UIDs.
 //!
-//! Owns: the DNS-1123 and DNS-1035 rules with their wording, generated suffixes, uids.
-//! Always holds: what is made up comes from the generator that is passed in.
+//! Invariants: all randomness comes from the RNG that the caller passes in.
 
 use rand::{Rng, rngs::SmallRng};
 
@@ -9,11 +8,11 @@ const SUBDOMAIN: &str = "a lowercase RFC 1123 subdomain must consist of lower ca
 const LABEL: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
 const LABEL_1035: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')";
 
-/// The letters of generated suffixes: no vowels, so that no words come out.
+/// The characters of `generateName` suffixes. There are no vowels, so a suffix cannot spell a word.
 const SUFFIX: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 const MAX_GENERATED: usize = 63 - 5;
 
-/// What is wrong with a name that must be a DNS subdomain.
+/// Returns the validation error if `name` is not a DNS-1123 subdomain.
 pub(super) fn subdomain(name: &str) -> Option<String> {
     if name.len() > 253 {
         return Some("must be no more than 253 characters".to_owned());
@@ -21,7 +20,7 @@ pub(super) fn subdomain(name: &str) -> Option<String> {
     (!name.split('.').all(is_label)).then(|| SUBDOMAIN.to_owned())
 }
 
-/// What is wrong with a name that must be a DNS label.
+/// Returns the validation error if `name` is not a DNS-1123 label.
 pub(super) fn label(name: &str) -> Option<String> {
     if name.len() > 63 {
         return Some("must be no more than 63 characters".to_owned());
@@ -29,12 +28,12 @@ pub(super) fn label(name: &str) -> Option<String> {
     if is_label(name) {
         return None;
     }
-    // What is right but for its dots is told so.
+    // A name that is valid except for its dots gets a more specific error.
     let dots_only = subdomain(name).is_none();
     Some(if dots_only { "must not contain dots" } else { LABEL }.to_owned())
 }
 
-/// What is wrong with a name that must be a DNS label of the older, stricter kind.
+/// Returns the validation error if `name` is not a DNS-1035 label, which must start with a letter.
 pub(super) fn label_1035(name: &str) -> Option<String> {
     if name.len() > 63 {
         return Some("must be no more than 63 characters".to_owned());
@@ -43,7 +42,7 @@ pub(super) fn label_1035(name: &str) -> Option<String> {
     (!starts || !is_label(name)).then(|| LABEL_1035.to_owned())
 }
 
-/// What is wrong with a name that must only fit in a path (roles and their bindings).
+/// Returns the validation error if `name` is not a valid URL path segment. Used for roles and role bindings.
 pub(super) fn path_segment(name: &str) -> Option<String> {
     if name == "." || name == ".." {
         return Some(format!("may not be '{name}'"));
@@ -56,7 +55,7 @@ fn is_label(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(inner) && !text.starts_with('-') && !text.ends_with('-')
 }
 
-/// Orders versions: stable before beta before alpha, newer before older.
+/// Returns a sort key for API versions. Stable ranks above beta, beta above alpha, and newer above older.
 pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
     let rest = version.strip_prefix('v').unwrap_or_default();
     let number = |text: &str| text.parse().unwrap_or(0);
@@ -69,7 +68,7 @@ pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
     }
 }
 
-/// A name from `generateName`.
+/// Returns the `generateName` prefix `base` followed by five random characters.
 pub(super) fn generated(base: &str, rng: &mut SmallRng) -> String {
     let mut name: String = base.chars().take(MAX_GENERATED).collect();
     for _ in 0..5 {

@@ -1,13 +1,11 @@
-//! Resource quantities such as `1Gi` and `500m`.
+//! Parses, compares and formats resource quantities such as `1Gi` and `500m`.
 //!
-//! Owns: reading them, comparing them, and the one way in which a server writes them.
-//! Always holds: equal amounts compare equal whatever their suffix; what is written canonically stays as
-//! it is when it is read and written again.
-//! Deliberately does not know: amounts below a billionth, which Kubernetes rounds up.
+//! Invariants: equal amounts compare equal regardless of suffix, and formatting a canonical quantity again does not
+//! change it. Amounts below 1n, which Kubernetes rounds up, are not modelled.
 
 use std::{cmp::Ordering, fmt};
 
-/// The amount in billionths.
+/// Parses a quantity into billionths of a unit. Returns `None` if it is invalid.
 pub(crate) fn nanos(text: &str) -> Option<i128> {
     let split = text.find(|c: char| !c.is_ascii_digit() && !"+-.".contains(c));
     let (number, suffix) = text.split_at(split.unwrap_or(text.len()));
@@ -27,9 +25,9 @@ pub(crate) fn nanos(text: &str) -> Option<i128> {
     Some(sign * (amount.checked_mul(multiplier)? / divisor))
 }
 
-/// The text as Kubernetes writes it: without a fraction, and with the largest suffix of the same kind
-/// that allows it (Kubernetes API reference, `Quantity`). It is rounded up to multiples of `finest`, in
-/// billionths. `None` if it is no quantity.
+/// Returns a quantity in canonical form: no fraction, and the largest possible suffix of the same family (Kubernetes
+/// API reference, `Quantity`). The amount is rounded up to a multiple of `finest` billionths. Returns `None` if `text`
+/// is not a quantity.
 pub(super) fn canonical(text: &str, finest: i128) -> Option<String> {
     let exact = nanos(text)?;
     let amount = (exact + (finest - 1) * exact.signum()) / finest * finest;
@@ -56,7 +54,8 @@ fn written(amount: i128, binary: bool, with_exponent: bool) -> String {
     }
 }
 
-/// An amount that can be counted together with others, and is written like the first that was not 0.
+/// A resource quantity that can be added and subtracted. A sum keeps the suffix family (binary or decimal) of its first
+/// non-zero term.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Amount {
     nanos: i128,
@@ -113,7 +112,7 @@ impl fmt::Display for Amount {
 const ONE: i128 = 1_000_000_000;
 pub(super) const THOUSANDTH: i128 = ONE / 1000;
 const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
-/// From billionths on, with their exponents.
+/// The decimal SI suffixes with their powers of ten, from nano upwards.
 const DECIMAL: [(&str, i32); 10] = [
     ("n", -9),
     ("u", -6),
@@ -127,7 +126,8 @@ const DECIMAL: [(&str, i32); 10] = [
     ("E", 18),
 ];
 
-/// Divides by the factor as often as nothing is left over, and counts; nothing is left of nothing.
+/// Divides `number` by `factor` while it is divisible, at most `most` times. Returns the quotient and the number of
+/// divisions. Zero gives `(0, 3)`, the index of the empty decimal suffix.
 fn without_factors(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);

@@ -1,7 +1,6 @@
-//! Which resources are served at this moment.
+//! The resources that the API server currently serves: built-in ones and those added by CRDs.
 //!
-//! Owns: the built-in resources, and the custom ones that stored definitions have added.
-//! Always holds: a custom resource is here exactly as long as its definition is stored.
+//! Invariants: a custom resource is registered exactly as long as its CRD is stored.
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +17,7 @@ use super::{
 };
 use crate::object::Meta;
 
-/// All resources that are served.
+/// The built-in and custom resources that the API server serves.
 #[derive(Clone, Default)]
 pub(super) struct Registry {
     custom: BTreeMap<String, Arc<CustomKind>>,
@@ -30,7 +29,7 @@ fn built_ins() -> &'static [Arc<Resource>] {
 }
 
 impl Registry {
-    /// The resource at a path.
+    /// Returns the resource with this group, version and plural name.
     pub(super) fn find(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Resource>> {
         self.all().find(|known| {
             known.plural == plural && known.group == group && known.version == version
@@ -43,7 +42,7 @@ impl Registry {
         built_ins().iter().chain(custom.map(|version| &version.resource))
     }
 
-    /// One resource for each storage.
+    /// Returns one resource per stored collection, omitting other versions and views of the same objects.
     pub(super) fn stored(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();
@@ -59,18 +58,18 @@ impl Registry {
         stored.map_or_else(|| r.api_version(), |stored| stored.api_version())
     }
 
-    /// What a definition said about a resource; `None` for a built-in one.
+    /// Returns the CRD version that defines `r`, or `None` for a built-in resource.
     pub(super) fn custom(&self, r: &Resource) -> Option<&CustomVersion> {
         let kind = self.custom.get(r.id.as_ref())?;
         kind.versions.iter().find(|version| version.resource.version == r.version)
     }
 
-    /// What the definition of this name has added.
+    /// Returns the custom kind that the CRD `name` defines.
     pub(super) fn definition(&self, name: &str) -> Option<&CustomKind> {
         self.custom.get(name).map(Arc::as_ref)
     }
 
-    /// Serves the kind that a definition describes, from now on as it does.
+    /// Starts serving the kind that a CRD defines, or updates it if the CRD changed.
     pub(super) fn serve(&mut self, definition: &Arc<Value>) {
         let name = definition.name();
         let before = self.custom.get(name);
@@ -78,11 +77,12 @@ impl Registry {
             return;
         }
         let kind = CustomKind::from_definition(definition, before.is_some())
-            .expect("validation has read the schemas of a definition before it is stored");
+            .expect("a CRD's schemas are validated before it is stored");
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }
 
-    /// Whether a custom resource is still served as it was when it was found here.
+    /// Whether `r` is still the registered version of its custom resource. False once its CRD has changed or been
+    /// deleted.
     pub(super) fn is_current(&self, r: &Arc<Resource>) -> bool {
         self.custom.get(r.id.as_ref()).is_some_and(|kind| {
             let known = kind.versions.iter();
@@ -90,7 +90,7 @@ impl Registry {
         })
     }
 
-    /// A stored object as this resource shows it.
+    /// Converts a stored object to the version and current schema of `r`.
     pub(super) fn outward(&self, r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
         let shown = views::outward(r, stored);
         match self.custom.get(r.id.as_ref()) {

@@ -1,9 +1,7 @@
-//! What kinds of objects there are: one [`Resource`] for each collection the server knows.
+//! [`Resource`] describes an API resource: its names, scope and subresources.
 //!
-//! Owns: the description of a resource (names, scope, subresources).
-//! Always holds: two resources with the same `id` are views of the same storage.
-//! Deliberately does not know: the schema of the objects, which objects exist, and what is said of the built-in ones,
-//! which is in `kinds`.
+//! Invariants: two resources with the same `id` are views of the same storage. The built-in resources are defined in
+//! `kinds`.
 
 use std::{borrow::Cow, fmt};
 
@@ -12,24 +10,24 @@ pub use super::kinds::list::*;
 
 type Text = Cow<'static, str>;
 
-/// One collection of objects as the API presents it.
+/// An API resource in one group and version, such as `apps/v1` `statefulsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
-    /// Names the storage, for example `statefulsets.apps`; the plural alone in the core group.
+    /// The storage key, for example `statefulsets.apps`. Only the plural name in the core group.
     pub id: Text,
     /// API group; empty for the core group.
     pub group: Text,
     /// Version in the group, for example `v1`.
     pub version: Text,
-    /// Plural name, as in paths.
+    /// Plural name, as used in URL paths.
     pub plural: Text,
-    /// Singular name, as a person may type it.
+    /// Singular name, as accepted by kubectl.
     pub singular: Text,
     /// Kind of the objects.
     pub kind: Text,
-    /// What a person types for short.
+    /// Short names for kubectl, such as `sts`.
     pub short_names: Cow<'static, [Text]>,
-    /// Groups of resources that it is listed with, for example `all`.
+    /// The kubectl categories that include this resource, for example `all`.
     pub categories: Cow<'static, [Text]>,
     /// Whether its objects live in namespaces.
     pub namespaced: bool,
@@ -41,9 +39,9 @@ pub struct Resource {
     pub generation: bool,
     /// Whether an update without `resourceVersion` is accepted.
     pub unconditional_update: bool,
-    /// Whether a delete that is done at once answers with the object, not with a `Status`.
+    /// Whether a delete that completes immediately returns the object instead of a `Status`.
     pub returns_deleted: bool,
-    /// What its kind says about itself.
+    /// The kind-specific defaulting, validation and table hooks.
     pub(super) rules: &'static Kind,
 }
 
@@ -85,13 +83,13 @@ impl Resource {
         qualify(&self.plural, &self.group)
     }
 
-    /// `Kind.group`, as messages about invalid objects name it.
+    /// Returns `Kind.group`, as used in validation errors.
     #[must_use]
     pub fn qualified_kind(&self) -> String {
         qualify(&self.kind, &self.group)
     }
 
-    /// The path of the collection, without a namespace.
+    /// Returns the URL prefix of the group and version, such as `/apis/apps/v1`.
     #[must_use]
     pub fn root(&self) -> String {
         if self.group.is_empty() {
@@ -112,7 +110,7 @@ fn qualify(name: &str, group: &str) -> String {
     if group.is_empty() { name.to_owned() } else { format!("{name}.{group}") }
 }
 
-/// Whether a resource is one of [`BUILT_INS`], not one that a definition added.
+/// Whether a resource is one of [`BUILT_INS`] rather than defined by a CRD.
 #[must_use]
 pub fn is_built_in(r: &Resource) -> bool {
     !r.rules.id.is_empty()

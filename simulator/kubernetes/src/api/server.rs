@@ -1,8 +1,6 @@
-//! The server's state, and reading it.
+//! The state of the [`ApiServer`], and the read methods that in-process controllers and kubelets use.
 //!
-//! Owns: the one [`ApiServer`] value, and what in-process users (controllers, kubelets) read.
-//! Always holds: reads change nothing.
-//! Deliberately does not know: HTTP; requests come in by `rest`.
+//! Reads have no side effects. HTTP requests enter through `rest`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -21,7 +19,7 @@ use super::{
     storage::store::{Lives, Store},
 };
 
-/// Which log of which pod is wanted.
+/// Identifies the container whose log is requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogRequest {
     /// Namespace of the pod.
@@ -30,14 +28,14 @@ pub struct LogRequest {
     pub pod: String,
     /// Name of the container.
     pub container: String,
-    /// Whether the container before the last restart is meant.
+    /// Whether to return the log of the previous container instance, as `kubectl logs --previous` does.
     pub previous: bool,
 }
 
-/// Gives the lines that a container has printed.
+/// A callback that returns a container's log lines.
 pub type LogSource = Box<dyn Fn(&LogRequest) -> Result<Vec<String>, ApiError> + Send>;
 
-/// A whole Kubernetes API, as a synchronous state machine.
+/// A simulated Kubernetes API server, implemented as a synchronous state machine.
 pub struct ApiServer {
     pub(super) store: Store,
     pub(super) registry: Registry,
@@ -50,13 +48,13 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// A server as it is when a cluster is new. The seed makes uids and generated names.
+    /// Creates the API server of a new cluster. `seed` determines UIDs and generated names.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self::starting_at(seed, Timestamp::UNIX_EPOCH)
     }
 
-    /// The same, with the time at which the cluster was made.
+    /// Like [`Self::new`], but the cluster's initial objects are created at `now`.
     #[must_use]
     pub fn starting_at(seed: u64, now: Timestamp) -> Self {
         let mut server = Self {
@@ -86,12 +84,12 @@ impl ApiServer {
         for (r, object) in first.chain(classes) {
             server
                 .create(now, "kube-apiserver", r, object)
-                .expect("the first objects of a cluster are valid and new");
+                .expect("a new cluster's initial objects are valid and have unique names");
         }
         server
     }
 
-    /// A server that knows what this one knows now, and learns nothing of what comes.
+    /// Returns a copy of the current state that does not see later changes.
     #[must_use]
     pub fn snapshot(&self) -> Self {
         Self {
@@ -106,14 +104,14 @@ impl ApiServer {
         }
     }
 
-    /// How often each object was created and deleted, as `RESOURCE NAMESPACE/NAME`. Events come and
-    /// go all the time, and are not counted.
+    /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Events are not
+    /// counted.
     #[must_use]
     pub fn lives(&self) -> &BTreeMap<String, Lives> {
         self.store.lives()
     }
 
-    /// The object, if there is one.
+    /// Returns the object with this namespace and name, if it exists.
     #[must_use]
     pub fn get(&self, r: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
         self.store.get(&r.id, namespace, name).map(|stored| self.registry.outward(r, stored))
@@ -125,13 +123,13 @@ impl ApiServer {
         self.store.list(&r.id, namespace).map(|stored| self.registry.outward(r, stored)).collect()
     }
 
-    /// Every resource that has objects of its own: built-in ones, then custom ones.
+    /// Returns one resource per stored collection: built-in ones first, then custom ones.
     #[must_use]
     pub fn resources(&self) -> Vec<Arc<Resource>> {
         self.registry.stored().cloned().collect()
     }
 
-    /// The resource of a group and kind, for example of an owner reference.
+    /// Returns the resource with this `apiVersion` and `kind`, for example to resolve an owner reference.
     #[must_use]
     pub fn resource_of_kind(&self, api_version: &str, kind: &str) -> Option<Arc<Resource>> {
         let known = |r: &&Arc<Resource>| r.kind == kind && r.api_version() == api_version;
@@ -144,13 +142,13 @@ impl ApiServer {
         self.store.revision()
     }
 
-    /// The latest revision, to wait for changes.
+    /// Returns a receiver that is notified of each new store revision.
     #[must_use]
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.store.changed()
     }
 
-    /// How often each program has asked for what: by user agent, and `verb resource`.
+    /// Returns the request counts, keyed by user agent and `verb resource`.
     #[must_use]
     pub fn calls(&self) -> &BTreeMap<(String, String), u64> {
         &self.calls
@@ -160,8 +158,8 @@ impl ApiServer {
         *self.calls.entry((agent.to_owned(), what)).or_default() += 1;
     }
 
-    /// Forgets the history up to and with a revision, as a compaction does: watches and lists from
-    /// there on are answered with `410 Expired`.
+    /// Compacts the history up to and including `revision`. Watches and lists from a compacted revision fail with `410
+    /// Expired`.
     pub fn compact(&mut self, revision: u64) {
         self.store.compact(revision);
     }

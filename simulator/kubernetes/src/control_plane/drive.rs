@@ -1,7 +1,7 @@
-//! Running the control plane as time goes by.
+//! The async task that steps the control plane when work is due, an object changes, or the container runtime has an
+//! event.
 //!
-//! Owns: waiting for the next thing that is due, for a change of objects, or for news of containers.
-//! Always holds: locks are taken in one order: server, plane, runtime; none is held while waiting.
+//! Invariants: the lock order is API server, control plane, runtime. No lock is held while waiting.
 
 use std::sync::Arc;
 
@@ -15,14 +15,14 @@ use crate::{
     runtime::ContainerRuntime,
 };
 
-/// A container runtime that the driver shares with those who inject faults into it.
+/// A container runtime shared between the control plane task and fault injection.
 pub type Shared = Arc<Mutex<dyn ContainerRuntime>>;
 
-/// What the driver hears of besides time and changes.
+/// The signals that wake or pause the control plane task, in addition to timers and API changes.
 pub struct Calls {
-    /// Told by the runtime when it has something to tell.
+    /// Notified by the container runtime when it has new events.
     pub wake: Arc<Notify>,
-    /// True for as long as controllers and kubelets stand still.
+    /// True while controllers and kubelets are paused.
     pub standstill: watch::Receiver<bool>,
 }
 
@@ -38,7 +38,7 @@ pub async fn drive(
     let Calls { wake, mut standstill } = calls;
     let mut changed = api.lock().changed();
     loop {
-        // When the sender is gone, nothing stands still any more.
+        // If the sender is dropped, the pause ends.
         let _ = standstill.wait_for(|frozen| !*frozen).await;
         let next = {
             let (mut api, mut plane) = (api.lock(), plane.lock());
@@ -47,7 +47,7 @@ pub async fn drive(
             for note in plane.take_notes() {
                 trace.record(note.who, note.what);
             }
-            // The plane's own writes have been fed to it in its step.
+            // The step has already processed the control plane's own writes.
             changed.borrow_and_update();
             next
         };
@@ -70,7 +70,7 @@ pub async fn drive(
     }
 }
 
-/// Where the server finds the log of a container.
+/// Returns the callback through which the API server reads container logs.
 #[must_use]
 pub fn logs(plane: Arc<Mutex<ControlPlane>>, runtime: Shared) -> LogSource {
     Box::new(move |request: &LogRequest| {

@@ -1,7 +1,6 @@
-//! Machines that leave a cluster for good, and others that join it.
+//! Removes machines permanently, with their Node, containers and local volumes, and adds new ones.
 //!
-//! Owns: what goes with a machine: its Node, what ran on it, and what was on its own disks.
-//! Always holds: a machine that joins has a name that none had before, and none of their disks.
+//! Invariants: a new machine never reuses the name or disks of an earlier one.
 
 use jiff::Timestamp;
 
@@ -15,11 +14,12 @@ use crate::{
     runtime::ContainerRuntime,
 };
 
-/// Who deletes the Node of a machine that its cloud does not know any more.
+/// The component that deletes a Node once its cloud instance no longer exists.
 const CLOUD: &str = "cloud-controller-manager";
 
 impl ControlPlane {
-    /// Takes a machine away for good. Nothing happens when it is gone already.
+    /// Permanently removes a machine, its Node and the data on its local disks. Does nothing if the Node does not
+    /// exist.
     pub fn remove_node(
         &mut self,
         api: &mut ApiServer,
@@ -39,14 +39,14 @@ impl ControlPlane {
         }
         let deleted = api.delete(now, CLOUD, &NODES, "", node, &DeleteOptions::default());
         let what = match deleted {
-            Ok(_) => "gone for good".to_owned(),
-            Err(error) => format!("gone for good; its Node stays: {error}"),
+            Ok(_) => "removed permanently".to_owned(),
+            Err(error) => format!("removed permanently, but failed to delete its Node: {error}"),
         };
         let who = node.to_owned();
         self.notes.push(Note { who, what });
     }
 
-    /// Adds a machine in the zone of one that was there before.
+    /// Adds a new worker node in the same zone as the removed node `gone`.
     pub fn replace_node(&mut self, api: &mut ApiServer, now: Timestamp, gone: &str) {
         let zone = self.machines.iter().find(|it| it.name == gone);
         let zone = zone.and_then(|it| it.zone.clone());

@@ -1,10 +1,8 @@
-//! The control plane of a simulated cluster: all controllers and kubelets, run together.
+//! Runs all controllers and kubelets of a simulated cluster, and delivers API changes to them. It does no I/O, and the
+//! caller supplies the time.
 //!
-//! Owns: feeding changes to everyone whom they concern, and the order in which they act.
-//! Always holds: a step ends when nothing is due any more at that time; the same seed and the same
-//! changes at the same times give the same acts. Parts that keep undoing each other's work are a
-//! bug here and end in a panic that names them.
-//! Deliberately does not know: sockets, and real or virtual time; it is told the time.
+//! Invariants: a step ends when no work is due at the current time. The same seed and inputs give the same actions.
+//! Controllers that keep undoing each other's work cause a panic that names them.
 
 mod drive;
 mod machines;
@@ -55,23 +53,23 @@ use super::{
     runtime::{ContainerId, ContainerRuntime},
 };
 
-/// So many rounds at one moment mean that parts of the plane undo each other's work.
+/// The maximum number of rounds in one step. More means that controllers keep undoing each other's work.
 const ROUNDS: usize = 1_000;
 
-/// What a cluster is made of.
+/// The configuration of a simulated Kubernetes cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Makes delays, and with them the order of what happens at nearly the same time.
+    /// Seeds the random delays, which determine the order of nearly simultaneous actions.
     pub seed: u64,
     /// Number of nodes; they are called `node-1`, `node-2`, ...
     pub nodes: usize,
-    /// How long everything takes.
+    /// The delays and timeouts of controllers and kubelets.
     pub timings: Timings,
-    /// Where its volumes are, and what other nodes it has.
+    /// The volume topology, and whether there is a control plane node.
     pub places: Places,
     /// Taints and clocks of the worker nodes.
     pub workers: Workers,
-    /// Signs for cert-manager, where that is installed.
+    /// The function with which the simulated cert-manager, if installed, signs certificates.
     pub sign: Sign,
 }
 
@@ -83,12 +81,12 @@ impl Default for Options {
             timings: Timings::default(),
             places: Places::default(),
             workers: Workers::default(),
-            sign: |_, _, _| Err("not modelled: a cert-manager that nobody signs for".to_owned()),
+            sign: |_, _, _| Err("not modelled: cert-manager without a signing function".to_owned()),
         }
     }
 }
 
-/// One controller with its queue.
+/// A controller with its work queue and event recorder.
 struct Loop {
     controller: Box<dyn Controller>,
     queue: Queue,
@@ -101,7 +99,7 @@ struct Loop {
 pub struct ControlPlane {
     options: Options,
     draw: Draw,
-    /// Up to which revision changes have been fed to everyone; none before the first step.
+    /// The last revision delivered to controllers and kubelets. `None` before the first step.
     seen: Option<u64>,
     loops: Vec<Loop>,
     kubelets: Kubelets,
@@ -110,13 +108,13 @@ pub struct ControlPlane {
     proxy: Arc<Mutex<Proxy>>,
     firewall: Arc<Mutex<Firewall>>,
     binder_deletes: Arc<Mutex<Vec<String>>>,
-    /// Every machine that there ever was, in the order in which they joined.
+    /// Every machine that has ever joined the cluster, in the order of joining.
     machines: Vec<nodes::Machine>,
     notes: Vec<Note>,
 }
 
 impl ControlPlane {
-    /// A control plane that has not begun to work. It makes its nodes in its first step.
+    /// Creates a control plane. Its Nodes are created during the first `step`.
     #[must_use]
     pub fn new(options: Options) -> Self {
         let silent = Arc::default();
@@ -139,7 +137,7 @@ impl ControlPlane {
         }
     }
 
-    /// Does everything that is due at `now`. Gives when to come again at the latest.
+    /// Runs all work that is due at `now`. Returns the time at which more work is due.
     pub fn step(
         &mut self,
         api: &mut ApiServer,
@@ -165,48 +163,48 @@ impl ControlPlane {
         self.next()
     }
 
-    /// When something is due.
+    /// Returns the earliest time at which a controller or kubelet has work to do.
     #[must_use]
     pub fn next(&self) -> Option<Timestamp> {
         let queues = self.loops.iter().filter_map(|entry| entry.queue.next());
         queues.chain(self.kubelets.next()).min()
     }
 
-    /// What was done since the last call, in order.
+    /// Removes and returns the trace entries recorded since the last call, in order.
     pub fn take_notes(&mut self) -> Vec<Note> {
         std::mem::take(&mut self.notes)
     }
 
-    /// The names of the cluster; shared with whoever answers DNS.
+    /// Returns the cluster's DNS zone, which is shared with the DNS resolver.
     #[must_use]
     pub fn zone(&self) -> Arc<Mutex<Zone>> {
         Arc::clone(&self.zone)
     }
 
-    /// The addresses of services; shared with whoever opens connections.
+    /// Returns the kube-proxy state, which the network uses to route connections to Services.
     #[must_use]
     pub fn proxy(&self) -> Arc<Mutex<Proxy>> {
         Arc::clone(&self.proxy)
     }
 
-    /// Who may open connections to pods; shared with whoever opens them.
+    /// Returns the NetworkPolicy state, which the network uses to allow or deny connections to pods.
     #[must_use]
     pub fn firewall(&self) -> Arc<Mutex<Firewall>> {
         Arc::clone(&self.firewall)
     }
 
-    /// The runs of a pod's container, for its logs.
+    /// Returns the latest and previous instance of a pod's container, for reading logs.
     #[must_use]
     pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> Runs {
         self.kubelets.runs(namespace, pod, container)
     }
 
-    /// What a container printed that its runtime has forgotten.
+    /// Returns the log that the kubelet saved for a container that the runtime has removed.
     pub(super) fn kept_log(&self, run: ContainerId) -> Option<Vec<String>> {
         self.kubelets.kept_log(run)
     }
 
-    /// Switches a node, or its kubelet alone, off or on.
+    /// Switches a node, or only its kubelet, off or on.
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,
@@ -235,7 +233,7 @@ impl ControlPlane {
         self.seen = Some(0);
     }
 
-    /// Tells everyone what has changed.
+    /// Delivers new API changes to the kubelets, controllers, firewall, DNS and proxy.
     fn feed(&mut self, api: &ApiServer, now: Timestamp) {
         let revision = api.revision();
         if self.seen == Some(revision) {
@@ -259,7 +257,7 @@ impl ControlPlane {
         }
     }
 
-    /// Brings names and service addresses up to date, each with its own delay.
+    /// Passes a change to the DNS zone and the proxy, each with its own propagation delay.
     fn publish(&mut self, change: &Changed, now: Timestamp) {
         if !Zone::concerns(change) {
             return;
@@ -274,7 +272,7 @@ impl ControlPlane {
     fn run_controllers(&mut self, api: &mut ApiServer, now: Timestamp) -> bool {
         let mut busy = false;
         for entry in &mut self.loops {
-            // What this round adds for the same moment is for the next round.
+            // Keys that this round queues for `now` are handled in the next round.
             let due: Vec<Key> = std::iter::from_fn(|| entry.queue.pop(now)).collect();
             for key in due {
                 busy = true;
@@ -293,7 +291,7 @@ impl ControlPlane {
     }
 }
 
-/// Where a connection to a service's address goes now.
+/// Returns the pod address to which a connection to this Service IP and port is routed at `now`.
 #[must_use]
 pub fn backend(proxy: &Mutex<Proxy>, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
     proxy.lock().backend(ip, port, now)
@@ -340,5 +338,8 @@ fn controllers(
 fn endless(notes: &[Note], now: Timestamp) -> String {
     let last: Vec<String> =
         notes.iter().rev().take(6).map(|note| format!("{}: {}", note.who, note.what)).collect();
-    format!("the control plane does not come to rest at {now}; it last did: {}", last.join("; "))
+    format!(
+        "the control plane's controllers do not converge at {now}; their last actions were: {}",
+        last.join("; ")
+    )
 }

@@ -1,7 +1,6 @@
-//! What a fresh cluster has: its nodes and its storage class.
+//! Creates the Nodes and the StorageClass of a new cluster.
 //!
-//! Owns: the objects that no user creates and every workload needs, and the machines behind them.
-//! Always holds: nodes are ready from the start; the class `standard` is the default one.
+//! Invariants: Nodes are ready from the start, and `standard` is the default StorageClass.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -15,42 +14,42 @@ use crate::{
     controllers::{cluster::Note, node_lifecycle::WELL, object::stamp},
 };
 
-/// The zones that nodes are spread over, where there are any.
+/// The zones that nodes are spread over in a cluster with zonal volumes.
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
 
-/// The role of nodes that run the control plane; they are tainted with it.
+/// The label and taint key of control plane nodes.
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
 /// Settings of all worker nodes, including those that join later.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Workers {
-    /// Whether they have the taint `dedicated=etcd:NoSchedule`.
+    /// Whether worker nodes have the taint `dedicated=etcd:NoSchedule`.
     pub tainted: bool,
-    /// The largest offset of their clocks. An offset shows in the times that a kubelet writes into
-    /// the status of its pods.
+    /// The maximum clock offset of a worker node. It affects the timestamps that the kubelet writes into pod status.
     pub clock_skew: SignedDuration,
 }
 
 impl Workers {
-    /// The clock offset of the machine that joins at this index: in turn ahead, behind, and less so.
+    /// Returns the clock offset of the machine with this join index. Offsets cycle through 1, -1, 0, 1/2 and -1/2 times
+    /// `clock_skew`.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
         const HALVES: [i32; 5] = [2, -2, 0, 1, -1];
         self.clock_skew * HALVES[index % HALVES.len()] / 2
     }
 }
 
-/// A machine of the cluster.
+/// The simulated host behind a Node.
 #[derive(Clone, Debug)]
 pub(super) struct Machine {
     pub(super) name: String,
     pub(super) ip: String,
     pub(super) zone: Option<String>,
-    /// It runs the control plane, and takes no pods that do not ask for it.
+    /// Whether this is a control plane node, which is tainted `NoSchedule`.
     pub(super) control_plane: bool,
 }
 
 impl Machine {
-    /// The worker with this number, from 1 on, in no zone.
+    /// Returns the worker `node-{number}`, without a zone. Numbers start at 1.
     pub(super) fn worker(number: usize) -> Self {
         Self {
             name: format!("node-{number}"),
@@ -61,7 +60,7 @@ impl Machine {
     }
 }
 
-/// The machines that a cluster begins with.
+/// Returns the machines of a new cluster: `count` workers and an optional control plane node.
 pub(super) fn first(count: usize, places: Places) -> Vec<Machine> {
     let zone = |index: usize| ZONES[index % ZONES.len()].to_owned();
     let workers = (0..count).map(|index| Machine {
@@ -77,7 +76,7 @@ pub(super) fn first(count: usize, places: Places) -> Vec<Machine> {
     workers.chain(control_plane).collect()
 }
 
-/// Creates the class that claims get by default.
+/// Creates the default StorageClass, `standard`.
 pub(super) fn create_class(api: &mut ApiServer, now: Timestamp, reach: Reach) {
     let class = json!({
         "metadata": {
@@ -90,7 +89,7 @@ pub(super) fn create_class(api: &mut ApiServer, now: Timestamp, reach: Reach) {
     ignore_existing(api.create(now, "kubectl", &STORAGE_CLASSES, class));
 }
 
-/// Creates the Node of a machine and what belongs to it.
+/// Creates a machine's Node, with a ready status, and its Lease.
 pub(super) fn join(
     api: &mut ApiServer,
     notes: &mut Vec<Note>,
@@ -109,12 +108,12 @@ pub(super) fn join(
     notes.push(Note { who: machine.name.clone(), what: "joined".to_owned() });
 }
 
-/// A server that was filled before keeps what it has.
+/// Ignores `AlreadyExists`, so that a pre-populated API server keeps its objects. Panics on other errors.
 fn ignore_existing<T>(result: Result<T, crate::api::ApiError>) {
     if let Err(error) = result {
         assert!(
             error.reason == "AlreadyExists",
-            "the objects of a fresh cluster are valid: {error}"
+            "failed to create an initial object of the cluster: {error}"
         );
     }
 }
@@ -171,8 +170,8 @@ fn conditions(now: Timestamp) -> Vec<Value> {
         .collect()
 }
 
-/// The lease says that the node joined. It is not renewed: whether a node is silent is told to the
-/// node controller directly, so that a calm world needs no writes.
+/// Returns a node's Lease. It is never renewed: the node controller learns of unreachable nodes directly, so an idle
+/// cluster makes no writes.
 fn lease(name: &str, now: Timestamp) -> Value {
     let at = now.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string();
     json!({

@@ -1,36 +1,35 @@
-//! From where volumes can be reached, and whether there is a node that takes no pods.
+//! Cluster topology: which nodes can attach a volume, and whether there is a control plane node.
 //!
-//! Owns: the kinds of storage that clusters have, each told by the provisioner of its class, and the
-//! label of nodes that such a volume is bound to.
-//! Always holds: a cluster of which nothing is said has volumes that every node can reach.
+//! Each volume topology has its own provisioner and node affinity label. By default, every node can attach every
+//! volume.
 
 use serde_json::{Value, json};
 
 use crate::controllers::object::Meta;
 
-/// The label with a node's own name.
+/// The node label that holds the node's hostname.
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
-/// The label with a node's zone.
+/// The node label that holds the node's zone.
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// What is particular about the places of a cluster.
+/// The volume and node topology of a simulated cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Places {
-    /// From where its volumes can be reached.
+    /// The topology of the volumes that the default StorageClass provisions.
     pub volumes: Reach,
-    /// Whether it has one node more, which is tainted for its control plane.
+    /// Whether the cluster has an additional, tainted control plane node.
     pub control_plane: bool,
 }
 
-/// From where a volume can be reached.
+/// The set of nodes that can attach a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reach {
-    /// From every node.
+    /// Every node can attach the volume.
     #[default]
     Everywhere,
-    /// From the node that it was made on: it is on a disk of that machine.
+    /// Only the node on which the volume was provisioned, because it is on a local disk.
     Node,
-    /// From the zone that it was made in. Nodes are spread over three of them.
+    /// Only nodes in the zone in which the volume was provisioned. Nodes are spread over three zones.
     Zone,
 }
 
@@ -41,7 +40,7 @@ impl Reach {
         (Self::Zone, "simulated.kubernetes.io/zonal-volumes", ZONE),
     ];
 
-    /// The provisioner of a class of such volumes.
+    /// Returns the StorageClass provisioner for volumes with this topology.
     #[must_use]
     pub fn provisioner(self) -> &'static str {
         let found = Self::ALL.iter().find(|(reach, ..)| *reach == self);
@@ -49,8 +48,8 @@ impl Reach {
     }
 }
 
-/// What a provisioner writes into `spec.nodeAffinity` of a volume that it makes for a node; nothing
-/// when every node can reach it.
+/// Returns the `spec.nodeAffinity` of a volume that `provisioner` creates for `node`, or `None` if every node can
+/// attach it.
 #[must_use]
 pub fn node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
     let found = Reach::ALL.iter().find(|(_, name, _)| *name == provisioner);
@@ -60,7 +59,7 @@ pub fn node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
     Some(json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}))
 }
 
-/// Whether a volume is on a disk of the machine of this name.
+/// Whether `volume` is on a local disk of `node`.
 #[must_use]
 pub fn is_on_disk_of(volume: &Value, node: &str) -> bool {
     let terms = volume.items("/spec/nodeAffinity/required/nodeSelectorTerms");

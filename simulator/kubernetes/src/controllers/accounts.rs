@@ -1,8 +1,6 @@
-//! What every namespace is given: a default ServiceAccount and the cluster's root certificate.
+//! Creates the `default` ServiceAccount and the `kube-root-ca.crt` ConfigMap in every namespace.
 //!
-//! Owns: `default` and `kube-root-ca.crt` in every namespace.
-//! Always holds: both come back when they are deleted, unless their namespace goes.
-//! Deliberately does not know: tokens and certificates; nobody checks them here.
+//! Both are recreated after deletion, unless the namespace is terminating. Tokens and the CA bundle are not modelled.
 
 use serde_json::{Value, json};
 
@@ -19,7 +17,7 @@ use crate::api::{
 const ACCOUNT: &str = "default";
 const ROOT_CERTIFICATE: &str = "kube-root-ca.crt";
 
-/// Fills every namespace with what it is given.
+/// The controller that creates each namespace's `default` ServiceAccount and root CA ConfigMap.
 #[derive(Debug, Default)]
 pub struct Accounts;
 

@@ -1,9 +1,7 @@
-//! cert-manager, as far as certificates of one's own authority go.
+//! A simulated cert-manager that issues certificates from CA `Issuer`s.
 //!
-//! Owns: its kinds, and the Secrets that it writes for `Issuer`s with a `ca`.
-//! Always holds: a certificate is signed when there is none, when its spec has changed, or when somebody asks for
-//! another one, as `cmctl renew` does. A new authority alone changes nothing, with the real one neither.
-//! Deliberately does not know: ACME, approvals, and when certificates end.
+//! A certificate is issued if its Secret is missing, its spec has changed, or renewal is requested as by `cmctl renew`.
+//! As in real cert-manager, a change of the CA alone does not reissue it. ACME, approvals and expiry are not modelled.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -20,7 +18,7 @@ use crate::api::{
 
 const VERSION: &str = "cert-manager.io/v1";
 
-/// The kinds that an installation brings, as far as they are needed here.
+/// Returns minimal CRDs for cert-manager's `Certificate` and `Issuer`.
 #[must_use]
 pub fn definitions() -> [Value; 2] {
     [("Certificate", "certificates"), ("Issuer", "issuers")].map(|(kind, plural)| {
@@ -44,19 +42,19 @@ pub fn definitions() -> [Value; 2] {
     })
 }
 
-/// A certificate and its key.
+/// A PEM certificate and its private key.
 #[derive(Clone)]
 pub struct Pair {
     /// The certificate, in PEM.
     pub certificate: String,
-    /// The key, in PEM.
+    /// The private key, in PEM.
     pub key: String,
 }
 
-/// Has an authority sign a certificate for a server with these names.
+/// A function that issues a server certificate for the given DNS names and IP addresses, signed by the given CA.
 pub type Sign = fn(Pair, &[String], Timestamp) -> Result<Pair, String>;
 
-/// Signs what is asked for.
+/// The controller that issues a TLS Secret for each `Certificate`.
 #[derive(Debug)]
 pub struct CertManager(pub Sign);
 
@@ -109,7 +107,7 @@ fn condition<'a>(certificate: &'a Value, kind: &str) -> Option<&'a str> {
     all.find(|it| it["type"] == kind)?["status"].as_str()
 }
 
-/// The certificate, and that of the authority; else why there is none, as cert-manager says it.
+/// Issues a certificate and returns it with the CA certificate. An error has cert-manager's wording.
 fn sign(cluster: &Cluster, certificate: &Value, sign: Sign) -> Result<(Pair, String), String> {
     let (namespace, name) = (certificate.namespace(), certificate.text("/spec/issuerRef/name"));
     let issuers = cluster.api().resource_of_kind(VERSION, "Issuer");

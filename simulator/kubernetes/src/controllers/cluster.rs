@@ -1,8 +1,7 @@
-//! The cluster as one controller sees and changes it at one moment.
+//! The API client through which simulated controllers and kubelets read and write objects.
 //!
-//! Owns: every read and write of controllers and kubelets, under their names, with their traces.
-//! Always holds: a write is traced once, as what was done by whom; an update carries the version
-//! that was read, so nothing is overwritten unseen.
+//! Invariants: every write is traced once, with the component's name. An update carries the `resourceVersion` that was
+//! read, so it cannot overwrite a concurrent change.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -15,16 +14,16 @@ use super::{
 };
 use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
 
-/// Something that a part of the control plane did, for the trace.
+/// A trace entry that records an action of a control plane component.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// Who: `statefulset-controller`, `kubelet/node-1`, ...
+    /// The component that acted, such as `statefulset-controller` or `kubelet/node-1`.
     pub who: String,
-    /// What.
+    /// A description of the action.
     pub what: String,
 }
 
-/// A controller's hands and eyes for one pass.
+/// A controller's access to the API server, event recorder and trace during one reconcile.
 pub struct Cluster<'a> {
     api: &'a mut ApiServer,
     recorder: &'a mut Recorder,
@@ -35,7 +34,7 @@ pub struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    /// The cluster at `now`, for a component that writes as the field manager `manager`.
+    /// Creates a client for the component `who`, which writes as the field manager `manager` at time `now`.
     pub fn new(
         api: &'a mut ApiServer,
         recorder: &'a mut Recorder,
@@ -47,19 +46,19 @@ impl<'a> Cluster<'a> {
         Self { api, recorder, notes, now, manager, who: who.into() }
     }
 
-    /// The time.
+    /// Returns the time of this reconcile.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.now
     }
 
-    /// The server, for what only reads.
+    /// Returns read-only access to the API server.
     #[must_use]
     pub fn api(&self) -> &ApiServer {
         self.api
     }
 
-    /// One object.
+    /// Returns the object with this namespace and name, if it exists.
     #[must_use]
     pub fn get(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
         self.api.get(resource, namespace, name)
@@ -74,7 +73,8 @@ impl<'a> Cluster<'a> {
     /// Creates an object.
     ///
     /// # Errors
-    /// What the server says.
+    ///
+    /// Returns the API server's error.
     pub fn create(&mut self, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
         let about = format!("create {} {}", resource.singular, Key::of(&object));
         let api = self.api.admitting(self.manager);
@@ -82,10 +82,11 @@ impl<'a> Cluster<'a> {
         self.noted(&about, result)
     }
 
-    /// Replaces an object, but for its status.
+    /// Replaces an object, except for its status.
     ///
     /// # Errors
-    /// What the server says; a conflict when it has changed since it was read.
+    ///
+    /// Returns the API server's error, such as a conflict if the object changed after it was read.
     pub fn update(&mut self, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
         self.update_part(resource, "", object)
     }
@@ -93,7 +94,8 @@ impl<'a> Cluster<'a> {
     /// Replaces the status of an object.
     ///
     /// # Errors
-    /// What the server says; a conflict when the object has changed since it was read.
+    ///
+    /// Returns the API server's error, such as a conflict if the object changed after it was read.
     pub fn update_status(
         &mut self,
         resource: &Resource,
@@ -102,10 +104,11 @@ impl<'a> Cluster<'a> {
         self.update_part(resource, "status", object)
     }
 
-    /// Replaces what a subresource covers.
+    /// Updates an object through `subresource`, or directly if that is empty.
     ///
     /// # Errors
-    /// What the server says; a conflict when the object has changed since it was read.
+    ///
+    /// Returns the API server's error, such as a conflict if the object changed after it was read.
     pub fn update_part(
         &mut self,
         resource: &Resource,
@@ -121,10 +124,11 @@ impl<'a> Cluster<'a> {
         self.noted(&about, result)
     }
 
-    /// Deletes this incarnation of an object; its dependents are collected afterwards.
+    /// Deletes an object with a UID precondition and background propagation.
     ///
     /// # Errors
-    /// What the server says.
+    ///
+    /// Returns the API server's error.
     pub fn delete(&mut self, resource: &Resource, object: &Value) -> Result<Arc<Value>, ApiError> {
         let options = DeleteOptions {
             propagation: Some(Propagation::Background),
@@ -134,10 +138,11 @@ impl<'a> Cluster<'a> {
         self.delete_with(resource, object.namespace(), object.name(), &options)
     }
 
-    /// Deletes whatever has this name.
+    /// Deletes an object by name, without preconditions.
     ///
     /// # Errors
-    /// What the server says.
+    ///
+    /// Returns the API server's error.
     pub fn delete_named(
         &mut self,
         resource: &Resource,
@@ -147,10 +152,11 @@ impl<'a> Cluster<'a> {
         self.delete_with(resource, namespace, name, &DeleteOptions::default())
     }
 
-    /// Deletes with all options.
+    /// Deletes an object with the given options.
     ///
     /// # Errors
-    /// What the server says.
+    ///
+    /// Returns the API server's error.
     pub fn delete_with(
         &mut self,
         resource: &Resource,
@@ -165,10 +171,11 @@ impl<'a> Cluster<'a> {
         self.noted(&about, result)
     }
 
-    /// Makes `owner` the controller of an object that has none.
+    /// Adds a controller reference to `owner` to an object that has none.
     ///
     /// # Errors
-    /// What the server says.
+    ///
+    /// Returns the API server's error.
     pub fn adopt(
         &mut self,
         resource: &Resource,
@@ -185,10 +192,11 @@ impl<'a> Cluster<'a> {
         self.update(resource, adopted)
     }
 
-    /// Takes an owner away from an object.
+    /// Removes the owner reference with `owner_uid` from an object.
     ///
     /// # Errors
-    /// What the server says.
+    ///
+    /// Returns the API server's error.
     pub fn release(
         &mut self,
         resource: &Resource,

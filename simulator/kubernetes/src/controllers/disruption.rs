@@ -1,8 +1,7 @@
-//! Disruption budgets: how many pods may be evicted now.
+//! The disruption controller, which computes the status of PodDisruptionBudgets. The API server enforces that status on
+//! evictions.
 //!
-//! Owns: the status of PodDisruptionBudgets.
-//! Always holds: a budget whose pods cannot be counted allows no disruption.
-//! Deliberately does not know: evictions; the server asks the status.
+//! Invariants: a budget whose expected pod count cannot be computed allows no disruptions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -21,10 +20,10 @@ use crate::api::{
     resource::{POD_DISRUPTION_BUDGETS, PODS, STATEFUL_SETS},
 };
 
-/// An eviction that has not led to a deletion after so long is forgotten.
+/// How long an evicted pod stays in `disruptedPods` if it is not deleted.
 const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-/// Keeps the status of every budget.
+/// The controller that updates the status of each PodDisruptionBudget.
 #[derive(Debug, Default)]
 pub struct Disruption;
 
@@ -38,7 +37,8 @@ impl Controller for Disruption {
         if change.is_of(&POD_DISRUPTION_BUDGETS) {
             return vec![Key::of(object)];
         }
-        // Like the real one it hears nothing of StatefulSets: their pods tell of every change that counts.
+        // Like the real controller, this one does not watch StatefulSets: every relevant change also changes their
+        // pods.
         if !change.is_of(&PODS) {
             return Vec::new();
         }
@@ -89,7 +89,7 @@ fn covers(budget: &Value, pod: &Value) -> bool {
     selector::selects(&budget["spec"]["selector"], &pod["metadata"]["labels"])
 }
 
-/// How many pods there should be, and how many of them healthy.
+/// Returns a budget's `expectedPods` and `desiredHealthy`.
 fn expected(api: &ApiServer, budget: &Value, pods: &[Arc<Value>]) -> Result<(i64, i64), String> {
     let spec = &budget["spec"];
     if let Some(least) = spec["minAvailable"].as_i64() {
@@ -107,13 +107,13 @@ fn expected(api: &ApiServer, budget: &Value, pods: &[Arc<Value>]) -> Result<(i64
     Ok((0, 0))
 }
 
-/// A number, or a percentage of `total` rounded up.
+/// Resolves an integer or a percentage of `total`, rounding up.
 fn portion(value: &Value, total: i64) -> i64 {
     let percent = || value.as_str()?.strip_suffix('%')?.parse::<i64>().ok();
     value.as_i64().or_else(|| percent().map(|percent| (percent * total + 99) / 100)).unwrap_or(0)
 }
 
-/// The pods that the controllers of these pods want, together.
+/// Returns the sum of the desired replicas of the StatefulSets that own these pods.
 fn scale(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     let mut scales = BTreeMap::new();
     for pod in pods {
@@ -132,7 +132,7 @@ fn scale(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     Ok(scales.values().sum())
 }
 
-/// Evicted pods that are not on their way out yet, and when the first of them is forgotten.
+/// Returns the `disruptedPods` entries whose pods are not terminating yet, and when the first entry expires.
 fn still_disrupted(
     budget: &Value,
     pods: &[Arc<Value>],

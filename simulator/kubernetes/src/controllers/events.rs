@@ -1,10 +1,7 @@
-//! Events, recorded the way components of Kubernetes do.
+//! Records Kubernetes Events with deduplication and rate limiting, like client-go's event recorder.
 //!
-//! Owns: counting an event that repeats instead of writing it again, and the limit on how often
-//! one component may speak about one object.
-//! Always holds: 25 events about an object come through at once, after that one in five minutes.
-//! Deliberately does not know: what the events mean. Merging of similar messages is not modelled:
-//! each message counts for itself.
+//! Each component may record a burst of 25 Events per object, then one every five minutes. A repeated Event increments
+//! its count. Aggregation of similar messages is not modelled.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +13,10 @@ use crate::api::{ApiServer, resource::EVENTS};
 
 const BURST: f64 = 25.0;
 const REFILL_PER_SECOND: f64 = 1.0 / 300.0;
-/// An event that has not repeated for so long starts again from one.
+/// How long an Event is deduplicated after its last occurrence. A later one creates a new Event.
 const FORGET_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
-/// Which of the two forms of events a component writes.
+/// The set of Event fields that a component uses for counts and timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     /// `source`, `count`, `firstTimestamp` and `lastTimestamp`: controllers and kubelets.
@@ -53,7 +50,7 @@ struct Budget {
 }
 
 impl Recorder {
-    /// A recorder for a component, which runs on `host` if that is not empty.
+    /// Creates a recorder for `component`. `host` is its node, or empty.
     #[must_use]
     pub fn new(component: &str, host: &str, style: Style) -> Self {
         Self {
@@ -66,7 +63,7 @@ impl Recorder {
         }
     }
 
-    /// Records that something happened to an object.
+    /// Records an Event about an object. `what` is the Event's type and reason.
     pub fn record(
         &mut self,
         api: &mut ApiServer,
@@ -78,7 +75,7 @@ impl Recorder {
         self.record_about(api, now, about, "", what, message);
     }
 
-    /// Records that something happened to a part of an object.
+    /// Records an Event about the part of an object at the field path `field`.
     pub fn record_about(
         &mut self,
         api: &mut ApiServer,
@@ -98,7 +95,7 @@ impl Recorder {
         }
         let event = self.event(now, about, field, (kind, reason), message);
         let name = event.name().to_owned();
-        // An event is never worth an error: a real recorder drops it too.
+        // Failures to write an Event are ignored, as in client-go.
         if api.create(now, &self.component, &EVENTS, event).is_ok() {
             let known = Known { name, count: 1, last: now };
             self.known.insert(key, known);
@@ -157,7 +154,7 @@ impl Recorder {
         (kind, reason): (&str, &str),
         message: &str,
     ) -> Value {
-        // The ordinal keeps two events of the same moment apart.
+        // The counter makes the names of Events with the same timestamp unique.
         self.written += 1;
         let unique = now.as_nanosecond() + i128::from(self.written);
         let mut involved = json!({
@@ -212,7 +209,7 @@ fn micros(at: Timestamp) -> Value {
     at.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string().into()
 }
 
-/// Events about what lives in no namespace go to `default`.
+/// Returns the namespace for Events about an object, which is `default` if it is cluster-scoped.
 fn namespace_of(about: &Value) -> &str {
     match about.namespace() {
         "" => "default",

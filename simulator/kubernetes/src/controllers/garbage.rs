@@ -1,9 +1,6 @@
-//! Garbage collection: objects go with their owners.
+//! The garbage collector: deletes objects whose owners are all gone, and implements foreground and orphan deletion.
 //!
-//! Owns: deleting what all owners of are gone, deleting dependents first when an owner is deleted
-//! in the foreground, and cutting them loose when they are to be orphaned.
-//! Always holds: an owner is the incarnation with the UID of the reference and no other; an object
-//! with one owner left stays.
+//! Invariants: an owner must match the UID in the owner reference. An object with a remaining owner is kept.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +19,7 @@ use crate::api::{ApiError, ApiServer, Changed, DeleteOptions, Propagation, Resou
 const FOREGROUND: &str = "foregroundDeletion";
 const ORPHAN: &str = "orphan";
 
-/// Collects garbage. It keeps an index from owners to dependents, made of the changes it sees.
+/// The garbage collector controller. It builds an index from owner UID to dependents out of the changes it observes.
 #[derive(Debug, Default)]
 pub struct Garbage {
     dependents: BTreeMap<String, BTreeSet<Key>>,
@@ -41,7 +38,7 @@ impl Controller for Garbage {
         if change.deleted {
             let mut keys: Vec<Key> =
                 self.dependents.remove(object.uid()).into_iter().flatten().collect();
-            // An owner that waits for its dependents may go on now.
+            // An owner in foreground deletion may have been waiting for this dependent.
             keys.extend(owners.iter().filter_map(|owner| waiting_owner(api, object, owner)));
             return keys;
         }
@@ -89,7 +86,8 @@ impl Garbage {
         keys.filter_map(|key| find(api, key)).collect()
     }
 
-    /// Deletes an object that no owner is left of.
+    /// Deletes an object if all its owners are gone or in foreground deletion. Otherwise removes only the references to
+    /// such owners.
     fn collect(
         &self,
         cluster: &mut Cluster,
@@ -136,7 +134,8 @@ impl Garbage {
         }
     }
 
-    /// Deletes the dependents of an object that goes last.
+    /// Deletes the dependents of an object in foreground deletion, and removes its finalizer once none of them blocks
+    /// it.
     fn delete_dependents(
         &self,
         cluster: &mut Cluster,
@@ -160,7 +159,7 @@ impl Garbage {
         release(cluster, resource, object, FOREGROUND)
     }
 
-    /// Cuts the dependents of an object loose.
+    /// Removes the object's owner reference from its dependents, then removes its `orphan` finalizer.
     fn orphan_dependents(
         &self,
         cluster: &mut Cluster,
@@ -185,7 +184,7 @@ fn release(
     cluster.update(resource, released).map(drop)
 }
 
-/// A key that names the resource too: owners and dependents are of any kind.
+/// Returns a queue key that includes the resource, because owners and dependents can be of any kind.
 fn qualified(resource_id: &str, object: &Value) -> Key {
     Key::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }
@@ -197,14 +196,17 @@ fn find(api: &ApiServer, key: &Key) -> Option<(Arc<Resource>, Arc<Value>)> {
     Some((resource, object))
 }
 
-/// The owner that a reference means, if it still is that one.
+/// Returns the owner that a reference points to, or `None` if no object with that name and UID exists.
 fn owner_of(
     api: &ApiServer,
     dependent: &Value,
     owner: &Owner,
 ) -> Result<Option<Arc<Value>>, ApiError> {
     let Some(resource) = api.resource_of_kind(&owner.api_version, &owner.kind) else {
-        let why = format!("no kind {} in {} to look for the owner", owner.kind, owner.api_version);
+        let why = format!(
+            "cannot look up owner: kind {} is not served in {}",
+            owner.kind, owner.api_version
+        );
         return Err(ApiError::new(500, "", why));
     };
     let namespace = if resource.namespaced { dependent.namespace() } else { "" };

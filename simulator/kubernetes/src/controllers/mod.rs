@@ -1,12 +1,9 @@
-//! The simulated controllers of Kubernetes.
+//! Simulations of `kube-controller-manager` and `kube-scheduler`, as far as etcd clusters need them.
 //!
-//! Owns: what `kube-controller-manager` and `kube-scheduler` do, as far as etcd clusters need it.
-//! Always holds: a controller's decisions follow from the stored objects and the time; what it
-//! keeps in memory are queues and timers.
-//! Deliberately does not know: containers (a kubelet's business), sockets, the etcd operator.
+//! Invariants: a controller's decisions depend only on stored objects and the time. It keeps only queues and timers in
+//! memory.
 //!
-//! Reading order: [`object`], [`queue`] and [`cluster`] are what all build on; then one module for
-//! each controller.
+//! Read [`object`], [`queue`] and [`client`] first. The other modules build on them, mostly one per controller.
 
 pub mod accounts;
 pub mod cert_manager;

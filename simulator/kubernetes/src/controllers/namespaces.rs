@@ -1,8 +1,7 @@
-//! Deleting namespaces: everything in them goes first.
+//! The namespace controller: deletes the contents of a terminating namespace, reports what remains, and finalizes it
+//! once it is empty.
 //!
-//! Owns: emptying a namespace that is being deleted, saying what holds it, and letting it go when it is empty.
-//! Always holds: a namespace is not gone before its last object is.
-//! Deliberately does not know: who holds an object that does not go.
+//! Invariants: a namespace is removed only after its last object.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use super::{
 };
 use crate::api::{ApiError, ApiServer, Changed, DeleteOptions, Propagation, resource::NAMESPACES};
 
-/// Empties namespaces.
+/// The controller that empties and finalizes terminating namespaces.
 #[derive(Debug, Default)]
 pub struct Namespaces;
 
@@ -62,12 +61,12 @@ impl Controller for Namespaces {
     }
 }
 
-/// What is left in a namespace.
+/// The objects and finalizers that remain in a terminating namespace.
 #[derive(Debug, Default)]
 struct Left {
-    /// Number of objects, as `RESOURCE.GROUP`.
+    /// The number of remaining objects, keyed by `RESOURCE.GROUP`.
     objects: BTreeMap<String, usize>,
-    /// Number of objects that each finalizer holds.
+    /// The number of remaining objects that have each finalizer.
     finalizers: BTreeMap<String, usize>,
 }
 
@@ -76,7 +75,8 @@ impl Left {
         self.objects.is_empty()
     }
 
-    /// Type, whether it is true, reason and message, in the order and in the words of `status_condition_utils.go`.
+    /// Returns the namespace's conditions as (type, status, reason, message), with the order and text of
+    /// `status_condition_utils.go`.
     fn conditions(&self) -> [(&'static str, bool, &'static str, String); 5] {
         let listed = |of: &BTreeMap<String, usize>, verb: &str| {
             let items = of.iter();
@@ -128,7 +128,7 @@ impl Left {
     }
 }
 
-/// Says in the namespace's status what holds it, where that is news.
+/// Writes the remaining content to the namespace's status conditions, if they have changed.
 fn tell(cluster: &mut Cluster, name: &str, left: &Left) -> Result<(), ApiError> {
     let Some(live) = cluster.get(&NAMESPACES, "", name) else {
         return Ok(());
@@ -154,7 +154,7 @@ fn tell(cluster: &mut Cluster, name: &str, left: &Left) -> Result<(), ApiError> 
     cluster.update_status(&NAMESPACES, told).map(drop)
 }
 
-/// Deletes what is there. Gives what is left.
+/// Deletes all objects in a namespace, and returns those that remain.
 fn empty(cluster: &mut Cluster, namespace: &str) -> Result<Left, ApiError> {
     let resources = cluster.api().resources();
     let options =

@@ -1,10 +1,9 @@
-//! What happens to nodes that have gone silent, and to the pods on them.
+//! The node lifecycle controller: sets the `Ready` condition and taints of unreachable nodes, and evicts their pods.
 //!
-//! Owns: the Ready condition and the taints of nodes, and evicting pods for taints.
-//! Always holds: a node is not judged before its grace period is over; a pod goes only after the
-//! time it tolerates.
-//! Deliberately does not know: why a node is silent. Pods on it stay as they are: nobody can stop
-//! them, and the server keeps them until their kubelet says that they have stopped.
+//! Evicted pods stay terminating until their kubelet confirms that they have stopped.
+//!
+//! Invariants: a node is marked unreachable only after the grace period, and a pod is evicted only after its toleration
+//! expires.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -28,10 +27,10 @@ use crate::api::{
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
-/// Pods of a node that no longer exists are removed after this.
+/// How long pods remain after their Node is deleted.
 const QUARANTINE: SignedDuration = SignedDuration::from_secs(40);
 
-/// What the kubelet of a healthy node says: type, status, reason and message of each condition.
+/// The conditions that the kubelet of a healthy node reports, as (type, status, reason, message).
 pub(crate) const WELL: [(&str, &str, &str, &str); 4] = [
     (
         "MemoryPressure",
@@ -44,7 +43,7 @@ pub(crate) const WELL: [(&str, &str, &str, &str); 4] = [
     ("Ready", "True", "KubeletReady", "kubelet is posting ready status"),
 ];
 
-/// Judges nodes.
+/// The controller that marks and taints unreachable nodes and evicts their pods.
 pub struct NodeLifecycle {
     grace: SignedDuration,
     period: SignedDuration,
@@ -53,7 +52,7 @@ pub struct NodeLifecycle {
 }
 
 impl NodeLifecycle {
-    /// A judge of nodes; `silent` says since when each silent node has been so.
+    /// Creates the controller. `silent` maps each unreachable node to the time its heartbeats stopped.
     pub fn new(timings: &Timings, silent: &Arc<Mutex<BTreeMap<String, Timestamp>>>) -> Self {
         Self {
             grace: timings.node_grace,
@@ -73,7 +72,7 @@ impl Controller for NodeLifecycle {
         if change.is_of(&NODES) {
             return vec![Key::of(&change.object)];
         }
-        // A pod matters when its node evicts or is gone.
+        // A pod is relevant only if its node has a `NoExecute` taint or no longer exists.
         let node = change.is_of(&PODS).then(|| pods::node(&change.object)).flatten();
         let evicts = |node: &str| {
             let found = api.get(&NODES, "", node);
@@ -102,7 +101,8 @@ impl Controller for NodeLifecycle {
 }
 
 impl NodeLifecycle {
-    /// When a node that is silent since then is found so: at the first look after its grace.
+    /// Returns when a node whose heartbeats stopped at `since` is marked unreachable: at the first monitor tick after
+    /// the grace period.
     fn judgement(&self, since: Timestamp) -> Timestamp {
         let deadline = since + self.grace;
         let period = self.period.as_nanos().max(1);
@@ -110,7 +110,7 @@ impl NodeLifecycle {
         deadline + SignedDuration::from_nanos(i64::try_from(wait).unwrap_or(0))
     }
 
-    /// Removes the pods of a node that does not exist any more.
+    /// Force-deletes the pods of a deleted Node once `ORPHANED_POD_DELAY` has passed.
     fn clear(&mut self, cluster: &mut Cluster, node: &str) -> Result<Again, ApiError> {
         let left = on(cluster, node);
         if left.is_empty() {
@@ -140,7 +140,7 @@ fn remove(cluster: &mut Cluster, pod: &Value) -> Result<(), ApiError> {
     cluster.delete_with(&PODS, pod.namespace(), pod.name(), &options).map(drop)
 }
 
-/// Writes that a node is no longer heard of, and that its pods are not ready.
+/// Sets the node's conditions to `Unknown` and marks its pods as not ready.
 fn lose(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
     let ready = node.condition("Ready").map(|entry| entry.text("/status"));
     if ready == Some("Unknown") {
@@ -177,8 +177,7 @@ fn lose(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Writes that a node is well again. A kubelet that has come back says so itself; it is written
-/// here since kubelets here write nothing while all is calm.
+/// Restores the node's healthy conditions. A real kubelet does this itself, but simulated kubelets send no heartbeats.
 fn regain(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
     if node.condition_is_true("Ready") || node.condition("Ready").is_none() {
         return Ok(());
@@ -200,7 +199,7 @@ fn regain(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Gives the node the taints that its state asks for.
+/// Adds or removes the `unreachable` and `unschedulable` taints to match the node's state.
 fn taint(cluster: &mut Cluster, name: &str) -> Result<(), ApiError> {
     let Some(node) = cluster.get(&NODES, "", name) else {
         return Ok(());
@@ -236,7 +235,7 @@ fn evicts(taint: &Value) -> bool {
     taint["effect"] == "NoExecute"
 }
 
-/// Deletes pods that do not tolerate the node any longer. Gives when the next one is due.
+/// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns when the next eviction is due.
 fn evict(cluster: &mut Cluster, name: &str) -> Result<Again, ApiError> {
     let Some(node) = cluster.get(&NODES, "", name) else {
         return Ok(Again::No);
@@ -279,7 +278,7 @@ fn evict_pod(cluster: &mut Cluster, pod: &Value) -> Result<(), ApiError> {
     cluster.delete_named(&PODS, pod.namespace(), pod.name()).map(drop)
 }
 
-/// When the pod has to go for these taints; never when it tolerates them for good.
+/// Returns when `taints` evict the pod, or `None` if it tolerates them indefinitely.
 fn eviction_time(pod: &Value, taints: &[&Value], now: Timestamp) -> Option<Timestamp> {
     let times = taints.iter().filter_map(|taint| {
         let since = time_at(&taint["timeAdded"]).unwrap_or(now);

@@ -1,8 +1,4 @@
-//! Reading pods the way controllers judge them.
-//!
-//! Owns: the questions ready, available, finished, where.
-//! Always holds: the answers follow from the pod alone and the time.
-//! Deliberately does not know: who asks, or how a pod got there.
+//! Pod accessors and predicates shared by the controllers: phase, readiness, availability, node, IP and PVCs.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -15,25 +11,25 @@ pub fn phase(pod: &Value) -> &str {
     pod.text("/status/phase")
 }
 
-/// Whether the pod has ended for good, well or not.
+/// Whether the pod's phase is `Succeeded` or `Failed`.
 #[must_use]
 pub fn is_finished(pod: &Value) -> bool {
     matches!(phase(pod), "Succeeded" | "Failed")
 }
 
-/// Whether the `Ready` condition holds.
+/// Whether the pod's `Ready` condition is `True`.
 #[must_use]
 pub fn is_ready(pod: &Value) -> bool {
     pod.condition_is_true("Ready")
 }
 
-/// Whether it runs and is ready.
+/// Whether the pod is `Running` and ready.
 #[must_use]
 pub fn is_running_and_ready(pod: &Value) -> bool {
     phase(pod) == "Running" && is_ready(pod)
 }
 
-/// When the pod counts, or will count, as available: ready for `min_ready` seconds.
+/// Returns when the pod will have been ready for `min_ready` seconds, or `None` if it is not ready.
 #[must_use]
 pub fn available_at(pod: &Value, min_ready: i64) -> Option<Timestamp> {
     let ready = pod.condition("Ready").filter(|entry| entry["status"] == "True")?;
@@ -53,13 +49,13 @@ pub fn node(pod: &Value) -> Option<&str> {
     pod["spec"]["nodeName"].as_str().filter(|name| !name.is_empty())
 }
 
-/// The pod's address.
+/// Returns `status.podIP`, if it is set.
 #[must_use]
 pub fn ip(pod: &Value) -> Option<&str> {
     pod["status"]["podIP"].as_str().filter(|ip| !ip.is_empty())
 }
 
-/// Names of the claims that the pod mounts.
+/// Returns the names of the PVCs in the pod's volumes.
 pub fn claims(pod: &Value) -> impl Iterator<Item = &str> {
     pod.items("/spec/volumes")
         .iter()

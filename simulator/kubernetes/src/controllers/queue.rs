@@ -1,8 +1,7 @@
-//! Work queues: which object a controller looks at, and when.
+//! The [`Controller`] trait, and the work queue that schedules reconciles and retries.
 //!
-//! Owns: the reaction time between a change and the look at what it touches, and retries.
-//! Always holds: an object waits at most once for a change and once for another try, each with its earliest time;
-//! what fails is tried again after 5 ms, doubled each time up to 1000 s, as client-go does.
+//! Invariants: an object is queued at most once for a change and once for a requeue, each at its earliest time.
+//! Failures are retried after 5 ms, doubling up to 1000 s, as in client-go.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,32 +10,33 @@ use jiff::{SignedDuration, Timestamp};
 use super::{cluster::Cluster, object::Key};
 use crate::api::{ApiError, ApiServer, Changed};
 
-/// One control loop.
+/// A simulated Kubernetes controller, which maps changes to keys and reconciles them.
 pub trait Controller: Send {
-    /// Its name in traces and events.
+    /// Returns the controller's name for traces and Events.
     fn name(&self) -> &'static str;
 
-    /// The objects to look at after a change.
+    /// Returns the keys of the objects to reconcile after `change`.
     fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key>;
 
-    /// Brings one object closer to what is wanted.
+    /// Moves one object towards its desired state.
     ///
     /// # Errors
-    /// What the server refused; the object is looked at again.
+    ///
+    /// Returns the API server's error. The object is then retried with backoff.
     fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError>;
 }
 
-/// When to look at an object again without a change.
+/// When to reconcile an object again if it does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Again {
-    /// Not before something changes.
+    /// Only after the next change.
     No,
-    /// At this time at the latest.
+    /// No later than this time.
     At(Timestamp),
 }
 
 impl Again {
-    /// The earlier of two.
+    /// Returns the earlier of two requeue times.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         match (self, other) {
@@ -46,17 +46,17 @@ impl Again {
     }
 }
 
-/// The objects that wait for one controller.
+/// The work queue of one controller.
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// For a change that the controller has yet to hear of.
+    /// Keys queued because of a change, due after the controller's reaction delay.
     changed: Waiting,
-    /// For another try, whatever is looked at in between.
+    /// Keys queued for a retry or requeue. A reconcile in between does not cancel the entry.
     again: Waiting,
     failures: BTreeMap<Key, u32>,
 }
 
-/// Objects with their times.
+/// A set of keys, ordered by the time at which each is due.
 #[derive(Debug, Default)]
 struct Waiting {
     due: BTreeMap<Key, Timestamp>,
@@ -64,7 +64,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// An object that waits already keeps the earlier time.
+    /// Queues `key` for `at`. A key that is already queued keeps the earlier time.
     fn add(&mut self, key: Key, at: Timestamp) {
         if let Some(known) = self.due.get(&key) {
             if *known <= at {
@@ -89,12 +89,12 @@ impl Waiting {
 }
 
 impl Queue {
-    /// Has the object looked at at this time, or earlier if it waits for an earlier one.
+    /// Queues a reconcile of `key` at `at`, unless one is already queued for an earlier time.
     pub fn add(&mut self, key: Key, at: Timestamp) {
         self.changed.add(key, at);
     }
 
-    /// Takes the next object whose time has come.
+    /// Removes and returns the next key that is due at `now`.
     pub fn pop(&mut self, now: Timestamp) -> Option<Key> {
         let again_first = match (self.changed.next(), self.again.next()) {
             (Some(changed), Some(again)) => again < changed,
@@ -103,13 +103,13 @@ impl Queue {
         if again_first { self.again.pop(now) } else { self.changed.pop(now) }
     }
 
-    /// The earliest time that anything waits for.
+    /// Returns the earliest time at which a key is due.
     #[must_use]
     pub fn next(&self) -> Option<Timestamp> {
         self.changed.next().into_iter().chain(self.again.next()).min()
     }
 
-    /// Notes how the look at an object went.
+    /// Records the outcome of a reconcile, and queues a requeue or a retry with backoff if needed.
     pub fn done(&mut self, key: Key, outcome: &Result<Again, ApiError>, now: Timestamp) {
         match outcome {
             Ok(again) => {
@@ -184,6 +184,6 @@ mod tests {
         queue.add(key("a"), at(1));
         assert_eq!(queue.pop(at(1)), Some(key("a")));
         queue.done(key("a"), &failed, at(1));
-        assert_eq!(queue.next(), Some(at(5)), "and not 10 ms after the last");
+        assert_eq!(queue.next(), Some(at(5)), "the first retry must stay due at 5 ms");
     }
 }

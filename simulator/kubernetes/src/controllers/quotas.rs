@@ -1,8 +1,5 @@
-//! ResourceQuotas: how much of each is used.
-//!
-//! Owns: the status of quotas.
-//! Always holds: what is given back is counted when an object has gone; what is taken is counted by the
-//! API server when it lets an object in.
+//! The ResourceQuota controller, which recomputes `status.used` when objects are deleted or pods finish. Admission
+//! counts new usage.
 
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
@@ -18,10 +15,10 @@ use crate::api::{
     used_in,
 };
 
-/// All is counted anew after so long: `--resource-quota-sync-period`.
+/// The interval between full recounts of quota usage (`--resource-quota-sync-period`).
 const RESYNC: SignedDuration = SignedDuration::from_mins(5);
 
-/// Counts what is used.
+/// The controller that updates the usage in each ResourceQuota's status.
 #[derive(Debug, Default)]
 pub struct Quotas;
 

@@ -1,4 +1,4 @@
-//! PriorityClasses; what pods get from them is in `admission`.
+//! The PriorityClass resource. `admission` sets a pod's priority from its class.
 
 use std::borrow::Cow::Borrowed;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Kind, fill};
 use crate::api::{Cause, Resource, metadata::fields};
 
-/// `priorityclasses`.
+/// The built-in PriorityClass resource.
 pub static PRIORITY_CLASSES: Resource = Resource::built_in(&Kind {
     id: "priorityclasses.scheduling.k8s.io",
     api: ("scheduling.k8s.io", "v1"),
@@ -20,7 +20,7 @@ pub static PRIORITY_CLASSES: Resource = Resource::built_in(&Kind {
     ..Kind::USUAL
 });
 
-/// Pods have their number from a class, so it stays.
+/// Rejects a change of `value`, because existing pods have copied it as their priority.
 fn validate_update(class: &Value, live: &Value) -> Vec<Cause> {
     if class["value"] == live["value"] {
         return Vec::new();
@@ -28,7 +28,7 @@ fn validate_update(class: &Value, live: &Value) -> Vec<Cause> {
     vec![Cause::forbidden("value", "may not be changed in an update.")]
 }
 
-/// Classes that every cluster has.
+/// Returns the two system PriorityClasses that every cluster starts with.
 pub(crate) fn system_classes() -> [Value; 2] {
     let class = |name: &str, value: i64, description: &str| {
         json!({

@@ -1,4 +1,4 @@
-//! ReplicaSets.
+//! The ReplicaSet resource: defaults, validation and table columns.
 
 use std::borrow::Cow::Borrowed;
 
@@ -15,7 +15,7 @@ use crate::{
     object::Meta,
 };
 
-/// `replicasets`.
+/// The built-in ReplicaSet resource.
 pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
     id: "replicasets.apps",
     names: ["replicasets", "replicaset", "ReplicaSet"],

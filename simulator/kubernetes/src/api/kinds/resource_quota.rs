@@ -1,4 +1,4 @@
-//! ResourceQuotas; how they are counted is in `admission`.
+//! The ResourceQuota resource. `admission` counts usage and enforces the quotas.
 
 use std::borrow::Cow::Borrowed;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Kind;
 use crate::api::{Cause, Resource, admission::usage};
 
-/// `resourcequotas`.
+/// The built-in ResourceQuota resource.
 pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
     id: "resourcequotas",
     names: ["resourcequotas", "resourcequota", "ResourceQuota"],
@@ -20,7 +20,7 @@ pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
     ..Kind::USUAL
 });
 
-/// Quotas for some of the pods only are not counted here.
+/// Rejects quotas with `scopes` or `scopeSelector`, which the simulator does not model.
 fn validate(quota: &Value) -> Vec<Cause> {
     let scopes = ["scopes", "scopeSelector"].into_iter();
     scopes

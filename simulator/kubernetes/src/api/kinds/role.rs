@@ -1,6 +1,4 @@
-//! Roles and ClusterRoles.
-//!
-//! Deliberately does not know: who may do what; every request is allowed.
+//! The Role and ClusterRole resources. They are stored but not enforced: every request is allowed.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -11,14 +9,14 @@ use crate::{
     object::Meta,
 };
 
-/// `roles`.
+/// The built-in Role resource.
 pub static ROLES: Resource = Resource::built_in(&Kind {
     id: "roles.rbac.authorization.k8s.io",
     names: ["roles", "role", "Role"],
     ..EITHER
 });
 
-/// `clusterroles`.
+/// The built-in ClusterRole resource.
 pub static CLUSTER_ROLES: Resource = Resource::built_in(&Kind {
     id: "clusterroles.rbac.authorization.k8s.io",
     names: ["clusterroles", "clusterrole", "ClusterRole"],

@@ -1,4 +1,4 @@
-//! RoleBindings and ClusterRoleBindings.
+//! The RoleBinding and ClusterRoleBinding resources.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -14,14 +14,14 @@ use crate::{
     object::Meta,
 };
 
-/// `rolebindings`.
+/// The built-in RoleBinding resource.
 pub static ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
     id: "rolebindings.rbac.authorization.k8s.io",
     names: ["rolebindings", "rolebinding", "RoleBinding"],
     ..EITHER
 });
 
-/// `clusterrolebindings`.
+/// The built-in ClusterRoleBinding resource.
 pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
     id: "clusterrolebindings.rbac.authorization.k8s.io",
     names: ["clusterrolebindings", "clusterrolebinding", "ClusterRoleBinding"],

@@ -1,8 +1,6 @@
-//! Secrets.
+//! The Secret resource, with validation of the keys that each Secret type requires.
 //!
-//! Owns: what a Secret of each type must hold.
-//! Always holds: a type that Kubernetes does not know may hold anything.
-//! Deliberately does not know: whether keys and certificates are good for anything.
+//! A Secret of an unknown type may hold any keys. Private keys and certificates are not parsed.
 
 use serde_json::{Map, Value};
 
@@ -17,7 +15,7 @@ use crate::{
     object::Meta,
 };
 
-/// `secrets`.
+/// The built-in Secret resource.
 pub static SECRETS: Resource = Resource::built_in(&Kind {
     id: "secrets",
     names: ["secrets", "secret", "Secret"],
@@ -84,7 +82,7 @@ fn check_type(secret: &Value) -> Vec<Cause> {
     }
 }
 
-/// The credentials for registries have to be a JSON object.
+/// Checks that the registry credentials under `key` exist and are a JSON object.
 fn docker_config(secret: &Value, key: &str) -> Vec<Cause> {
     let at = format!("data[{key}]");
     let Some(config) = secret["data"].get(key) else {

@@ -1,7 +1,6 @@
-//! Services, and the addresses that they get.
+//! The Service resource: defaults, validation, and allocation of cluster IPs and node ports.
 //!
-//! Owns: defaults, validation, and giving out cluster addresses and node ports.
-//! Always holds: two services never have the same cluster address or node port.
+//! Invariants: a cluster IP or node port that is in use is never allocated to another Service.
 
 use std::{borrow::Cow::Borrowed, collections::BTreeSet};
 
@@ -22,7 +21,7 @@ use crate::{
     object::Meta,
 };
 
-/// `services`.
+/// The built-in Service resource.
 pub static SERVICES: Resource = Resource::built_in(&Kind {
     id: "services",
     names: ["services", "service", "Service"],
@@ -83,7 +82,7 @@ fn default(service: &mut Value) {
     }
 }
 
-/// Takes over what was given out before and the writer has left out.
+/// Copies the allocated cluster IP and node ports from `live` if the update omits them.
 fn keep_allocated(service: &mut Value, live: &Value) {
     drop_type_dependent_fields(&mut service["spec"], &live["spec"]);
     let has_node_ports = has_node_ports(&service["spec"]);
@@ -133,7 +132,7 @@ fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
     }
 }
 
-/// Gives a service the addresses and ports that it lacks.
+/// Allocates a cluster IP and node ports to a Service that has none. Returns the validation errors.
 fn addresses(api: &mut ApiServer, service: &mut Value) -> Vec<Cause> {
     let services: Vec<_> = api.list(&SERVICES, None);
     let own = service["metadata"]["uid"].clone();
@@ -185,7 +184,7 @@ fn addresses(api: &mut ApiServer, service: &mut Value) -> Vec<Cause> {
 
 fn free_address(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
     loop {
-        // 10.96.0.0/16; its lowest addresses are kept for those who ask for one.
+        // 10.96.0.0/16. The lowest addresses are reserved for Services that request a specific IP.
         let host: u16 = rng.random_range(256..u16::MAX);
         let address = format!("10.96.{}.{}", host >> 8, host & 0xff);
         if !taken.contains(address.as_str()) {

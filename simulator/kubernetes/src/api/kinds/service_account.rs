@@ -1,4 +1,4 @@
-//! ServiceAccounts.
+//! The ServiceAccount resource. Its `token` subresource is not modelled.
 
 use std::borrow::Cow::Borrowed;
 
@@ -8,7 +8,7 @@ use crate::{
     object::Meta,
 };
 
-/// `serviceaccounts`.
+/// The built-in ServiceAccount resource.
 pub static SERVICE_ACCOUNTS: Resource = Resource::built_in(&Kind {
     id: "serviceaccounts",
     names: ["serviceaccounts", "serviceaccount", "ServiceAccount"],

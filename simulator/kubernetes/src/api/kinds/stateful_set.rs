@@ -1,4 +1,4 @@
-//! StatefulSets.
+//! The StatefulSet resource: defaults, validation and table columns.
 
 use std::borrow::Cow::Borrowed;
 
@@ -13,7 +13,7 @@ use crate::{
     object::Meta,
 };
 
-/// `statefulsets`.
+/// The built-in StatefulSet resource.
 pub static STATEFUL_SETS: Resource = Resource::built_in(&Kind {
     id: "statefulsets.apps",
     names: ["statefulsets", "statefulset", "StatefulSet"],
@@ -132,7 +132,8 @@ fn check_rolling_update(strategy: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// Counts are no negative numbers, and no more are ready or available than there are.
+/// Checks that no replica count is negative or exceeds `replicas`, and that `availableReplicas` does not exceed
+/// `readyReplicas`.
 fn validate_status(status: &Value) -> Vec<Cause> {
     let number = |field: &str| status[field].as_i64().unwrap_or(0);
     let mut causes = Vec::new();
@@ -156,8 +157,8 @@ fn validate_status(status: &Value) -> Vec<Cause> {
     causes
 }
 
-/// The spec with what the controller will give to the template: a volume for each claim, and host
-/// names of its own.
+/// Returns the spec as used to validate its pod template: with a volume for each PVC template, and without `hostname`
+/// and `subdomain`, which the controller sets.
 fn as_its_pods_will_be(spec: &Value) -> Value {
     let mut spec = spec.clone();
     let claims: Vec<Value> = items(&spec["volumeClaimTemplates"])

@@ -1,4 +1,4 @@
-//! StorageClasses.
+//! The StorageClass resource: defaults and table columns.
 
 use std::borrow::Cow::Borrowed;
 
@@ -15,7 +15,7 @@ use crate::{
     object::Meta,
 };
 
-/// `storageclasses`.
+/// The built-in StorageClass resource.
 pub static STORAGE_CLASSES: Resource = Resource::built_in(&Kind {
     id: "storageclasses.storage.k8s.io",
     api: ("storage.k8s.io", "v1"),
@@ -40,7 +40,7 @@ pub static STORAGE_CLASSES: Resource = Resource::built_in(&Kind {
     ..Kind::USUAL
 });
 
-/// Whether claims without a class get this one.
+/// Whether this is the default StorageClass, which PVCs without a `storageClassName` get.
 pub(super) fn is_default(class: &Value) -> bool {
     class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true"
 }

@@ -1,6 +1,6 @@
-//! PersistentVolumes, and what claims have in common with them.
+//! The PersistentVolume resource, and helpers shared with PVCs.
 //!
-//! Always holds: a new volume carries the finalizer that protects it while in use.
+//! Invariants: a new volume has the `kubernetes.io/pv-protection` finalizer.
 
 use std::borrow::Cow::Borrowed;
 
@@ -17,7 +17,7 @@ use crate::{
     object::Meta,
 };
 
-/// `persistentvolumes`.
+/// The built-in PersistentVolume resource.
 pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
     id: "persistentvolumes",
     names: ["persistentvolumes", "persistentvolume", "PersistentVolume"],
@@ -52,7 +52,7 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
     ..Kind::USUAL
 });
 
-/// Adds a finalizer.
+/// Adds `finalizer` to the object unless it is already present.
 pub(super) fn protect(object: &mut Value, finalizer: &str) {
     if object.finalizers().contains(&finalizer) {
         return;
@@ -98,7 +98,7 @@ pub(super) fn size(value: &Value) -> String {
     }
 }
 
-/// Access modes by their short names.
+/// Formats access modes as kubectl abbreviates them, such as `RWO`.
 pub(super) fn modes(value: &Value) -> String {
     let short = |mode| match mode {
         "ReadWriteOnce" => "RWO",

@@ -1,9 +1,7 @@
-//! What is accepted, and told to be odd.
+//! Warnings that the API server returns for objects that are valid but suspicious.
 //!
-//! Owns: the warnings that go with an answer, in the words of a real server (`pkg/api/pod/warnings.go` and its
-//! neighbours).
-//! Always holds: an object with a warning is stored like any other.
-//! Deliberately does not know: fields that are old and still there; nobody here uses one.
+//! The text matches kube-apiserver (`pkg/api/pod/warnings.go` and related files). A warning never prevents a write.
+//! Warnings about deprecated fields are not modelled.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +57,7 @@ fn fractional(amount: &Value, at: &str) -> Option<String> {
         .then(|| format!("{at}: fractional byte value \"{shown}\" is invalid, must be an integer"))
 }
 
-/// Containers with their paths, those that run first coming first.
+/// Returns the init containers and then the regular containers, each with its field path.
 fn containers<'a>(spec: &'a Value, at: &str) -> Vec<(String, &'a Value)> {
     let lists = ["initContainers", "containers"].into_iter();
     let all = lists.flat_map(|list| {
@@ -86,7 +84,8 @@ fn of_pod_spec(spec: &Value, at: &str) -> Vec<String> {
     warnings
 }
 
-/// One that builds on the one before it hides nothing.
+/// Warns about environment variables that are defined twice, unless the later value extends the earlier one through
+/// `$(NAME)`.
 fn hidden_variables(container: &Value, at: &str) -> Vec<String> {
     let mut known = Vec::new();
     let mut warnings = Vec::new();

@@ -1,6 +1,6 @@
-//! What StatefulSets, Deployments and ReplicaSets have in common.
+//! Validation and table helpers shared by StatefulSets, Deployments and ReplicaSets.
 //!
-//! Always holds: the selector matches the labels of the template.
+//! Invariants: the selector matches the labels of the pod template.
 
 use std::borrow::Cow::Borrowed;
 
@@ -80,7 +80,7 @@ pub(super) fn ready(object: &Value) -> String {
     format!("{ready}/{}", object["spec"]["replicas"].as_i64().unwrap_or(0))
 }
 
-/// Names and images.
+/// Returns the "Containers" and "Images" table cells of a workload.
 pub(super) fn containers(object: &Value) -> [Value; 2] {
     let containers = &object["spec"]["template"]["spec"]["containers"];
     ["name", "image"].map(|field| {
@@ -88,7 +88,7 @@ pub(super) fn containers(object: &Value) -> [Value; 2] {
     })
 }
 
-/// A number of a status; one that is not there reads as 0.
+/// Returns a replica count as a table cell. A missing count is shown as 0.
 pub(super) fn number(value: &Value) -> Value {
     value.as_i64().unwrap_or(0).into()
 }

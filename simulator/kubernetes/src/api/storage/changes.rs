@@ -1,8 +1,6 @@
-//! What in-process watchers see of the history.
+//! The change feed that in-process controllers and kubelets read instead of an HTTP watch.
 //!
-//! Owns: the view of a change that controllers and kubelets get, without a socket between.
-//! Always holds: changes come in the order of their revisions, and none is left out.
-//! Deliberately does not know: who looks, or how far they have got.
+//! Invariants: changes are delivered in revision order, without gaps.
 
 use std::sync::Arc;
 
@@ -11,20 +9,20 @@ use serde_json::Value;
 use super::store::Verb;
 use crate::api::{ApiServer, Resource};
 
-/// One change of one object.
+/// The creation, update or deletion of one object.
 #[derive(Clone, Debug)]
 pub struct Changed {
     resource: Arc<str>,
-    /// The object after the change; when it was deleted, as it was last.
+    /// The object after the change. For a deletion, its final state.
     pub object: Arc<Value>,
     /// The object before the change.
     pub previous: Option<Arc<Value>>,
-    /// Whether the object is gone.
+    /// Whether the change deleted the object.
     pub deleted: bool,
 }
 
 impl Changed {
-    /// Whether the object belongs to this resource.
+    /// Whether the changed object belongs to `resource`.
     #[must_use]
     pub fn is_of(&self, resource: &Resource) -> bool {
         *self.resource == *resource.id
@@ -38,8 +36,8 @@ impl Changed {
 }
 
 impl ApiServer {
-    /// What changed after a revision; every object there is, as if it were new, when that is no
-    /// longer known.
+    /// Returns the changes after `revision`. If that revision is compacted, returns every existing object as if it had
+    /// just been created.
     #[must_use]
     pub fn changes_since(&self, revision: u64) -> Vec<Changed> {
         if let Some(changes) = self.store.since(revision) {

@@ -1,8 +1,7 @@
-//! Creating an object.
+//! The create operation: naming, defaulting, admission, validation and server-set metadata.
 //!
-//! Owns: the steps of a creation, what the server adds, and what it refuses.
-//! Always holds: a new object has a uid, a creation time and no deletion time.
-//! Deliberately does not know: what the fields of a kind mean; that is in `kinds`.
+//! Invariants: a new object has a `uid` and a `creationTimestamp`, and no `deletionTimestamp`. Kind-specific rules are
+//! in `kinds`.
 
 use std::sync::Arc;
 
@@ -21,14 +20,15 @@ use crate::{
     object::Meta,
 };
 
-/// How often another name is made up when a made-up one is taken.
+/// The maximum number of names to try when a name from `generateName` is already taken.
 const NAMING_ATTEMPTS: usize = 8;
 
 impl ApiServer {
-    /// Creates an object in the namespace that it names.
+    /// Creates an object in its `metadata.namespace`.
     ///
     /// # Errors
-    /// When it exists already, is invalid, or its namespace cannot take it.
+    ///
+    /// Fails if the object already exists or is invalid, or if its namespace is missing or terminating.
     pub fn create(
         &mut self,
         now: Timestamp,
@@ -139,8 +139,8 @@ impl ApiServer {
         Err(ApiError::invalid(r, object.name(), &causes))
     }
 
-    /// Makes what a controller would make for a new object within milliseconds, and without which
-    /// nothing works: the service account of a namespace.
+    /// Creates the `default` ServiceAccount of a new namespace. A real controller does this within milliseconds, and
+    /// pods cannot be created without it.
     fn accompany(&mut self, writer: &Writer, r: &Resource, name: &str) -> Result<(), ApiError> {
         if r.id != NAMESPACES.id || writer.dry_run {
             return Ok(());

@@ -1,7 +1,6 @@
-//! From JSON to an object of a kind.
+//! Decodes request JSON and handles unknown and duplicate fields according to `fieldValidation`.
 //!
-//! Owns: what happens to fields that a kind does not have, or that are given twice.
-//! Always holds: a decoded object has no unknown fields.
+//! Invariants: a decoded object has no unknown fields.
 
 use serde_json::Value;
 
@@ -16,7 +15,7 @@ use crate::api::{
 };
 
 impl ApiServer {
-    /// Decodes in place, and gives the warnings that the writer should see.
+    /// Decodes `object` in place and returns the warnings for the client.
     pub(crate) fn decode(
         &self,
         writer: &Writer,

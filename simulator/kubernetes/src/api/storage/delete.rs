@@ -1,8 +1,7 @@
-//! Deleting an object.
+//! The delete operation: preconditions, grace periods and propagation finalizers.
 //!
-//! Owns: preconditions, grace, finalizers of the deletion itself, and when an object really goes.
-//! Always holds: an object with finalizers or with grace left stays, marked with a deletion time.
-//! Deliberately does not know: dependents; collecting them is a controller's work.
+//! Invariants: an object with finalizers or a remaining grace period stays, with a `deletionTimestamp`. The garbage
+//! collector deletes its dependents.
 
 use std::sync::Arc;
 
@@ -15,46 +14,47 @@ use crate::{
     object::Meta,
 };
 
-/// What becomes of the objects that the deleted one owns.
+/// The `propagationPolicy` of a delete, which determines what happens to the object's dependents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Propagation {
-    /// They are collected after it is gone.
+    /// Dependents are garbage-collected after the owner is deleted.
     Background,
-    /// It goes after them.
+    /// The owner is deleted after its dependents.
     Foreground,
-    /// They stay.
+    /// Dependents are not deleted.
     Orphan,
 }
 
-/// How to delete.
+/// The options of a delete request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeleteOptions {
-    /// Seconds that a pod gets to stop; its own setting when absent. 0 removes it at once.
+    /// Overrides the pod's `terminationGracePeriodSeconds`. 0 deletes the pod immediately.
     pub grace_period_seconds: Option<i64>,
-    /// What becomes of the dependents.
+    /// The propagation policy for the object's dependents.
     pub propagation: Option<Propagation>,
-    /// Only this incarnation.
+    /// Precondition: the object must have this UID.
     pub uid: Option<String>,
-    /// Only in this state.
+    /// Precondition: the object must have this `resourceVersion`.
     pub resource_version: Option<String>,
 }
 
 const FOREGROUND: &str = "foregroundDeletion";
 const ORPHAN: &str = "orphan";
 
-/// What a delete did.
+/// The result of a successful delete request.
 pub(crate) enum Deleted {
-    /// The object is gone.
+    /// The object was removed from storage.
     Gone(Arc<Value>),
-    /// The object is marked and stays for now.
+    /// The object has a `deletionTimestamp` but still exists.
     Marked(Arc<Value>),
 }
 
 impl ApiServer {
-    /// Deletes an object, or marks it for deletion when something still holds it.
+    /// Deletes an object, or marks it for deletion if finalizers or a grace period delay its removal.
     ///
     /// # Errors
-    /// When it is not there, or is not in the state that the options demand.
+    ///
+    /// Fails if the object does not exist or a precondition in `options` is not met.
     pub fn delete(
         &mut self,
         now: Timestamp,
@@ -89,7 +89,8 @@ impl ApiServer {
         choose_finalizers(&mut object, options.propagation);
         mark(writer.now, r, &mut object, &live, options);
         let finished = is_finished(r, &object);
-        // What goes at once is not marked first, but for a pod, whose grace is always told.
+        // An object that is removed immediately is not marked first. Pods are the exception: their grace period is
+        // always written.
         let marked = if object == *live || (finished && r.rules.grace.is_none()) {
             live
         } else {
@@ -102,7 +103,7 @@ impl ApiServer {
     }
 }
 
-/// Whether the object is the one that is meant, in the state that is meant.
+/// Checks the UID and `resourceVersion` preconditions in `options` against `live`.
 pub(crate) fn check_preconditions(
     r: &Resource,
     live: &Value,
@@ -128,7 +129,8 @@ pub(crate) fn check_preconditions(
     Ok(())
 }
 
-/// A policy given by the caller replaces the one that the object carries in its finalizers.
+/// Replaces the object's `foregroundDeletion` or `orphan` finalizer according to the request's propagation policy, if
+/// it has one.
 fn choose_finalizers(object: &mut Value, propagation: Option<Propagation>) {
     let Some(propagation) = propagation else {
         return;
@@ -148,7 +150,7 @@ fn choose_finalizers(object: &mut Value, propagation: Option<Propagation>) {
     metadata::set(metadata::of(object), "finalizers", kept);
 }
 
-/// Sets the time of deletion.
+/// Sets `deletionTimestamp` and the grace period, or shortens them if the object is already terminating.
 fn mark(now: Timestamp, r: &Resource, object: &mut Value, live: &Value, options: &DeleteOptions) {
     if live.is_terminating() {
         hurry(now, object, options.grace_period_seconds);
@@ -169,7 +171,7 @@ fn mark(now: Timestamp, r: &Resource, object: &mut Value, live: &Value, options:
     }
 }
 
-/// Shortens the grace of an object that is to go already; who asks for no less changes nothing
+/// Shortens the grace period of a terminating object. A request for an equal or longer period has no effect
 /// (`BeforeDelete` in the API server's registry).
 fn hurry(now: Timestamp, object: &mut Value, asked: Option<i64>) {
     let metadata = &object["metadata"];

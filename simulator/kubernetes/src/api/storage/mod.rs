@@ -1,6 +1,6 @@
-//! Objects: where they are kept, and what becomes of them from their creation to their end.
+//! Object storage, and the create, update, patch and delete operations.
 //!
-//! Always holds: every change of an object goes through [`write`], whoever makes it.
+//! Invariants: every write, from a client or a controller, goes through [`write`].
 
 pub(super) mod changes;
 pub(super) mod create;

@@ -1,13 +1,10 @@
-//! References to owners that are given more than once.
-//!
-//! Owns: which of them stay, and the warning about the others.
-//! Always holds: references that differ in anything all stay.
+//! Removes duplicate owner references. References that differ in any field are all kept.
 
 use serde_json::Value;
 
 use super::write::Writer;
 
-/// Removes references that the object has already, and warns of them.
+/// Removes duplicate entries from `ownerReferences`, and returns a warning if there were any.
 pub(crate) fn keep_one_of_each(writer: &Writer, object: &mut Value) -> Option<String> {
     let owners = object["metadata"].get_mut("ownerReferences")?;
     let Value::Array(owners) = owners else {

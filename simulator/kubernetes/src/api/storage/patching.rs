@@ -1,8 +1,6 @@
-//! Patches, and who owns which field: the way into `schema`.
+//! Applies patches and tracks `managedFields` by calling `schema`, and converts its errors to API errors.
 //!
-//! Owns: which kinds of patch there are, and the refusals when one does not fit.
-//! Always holds: the live object is not touched; a patched object goes through a normal update.
-//! Deliberately does not know: how patches merge and how ownership works.
+//! Invariants: the live object is not modified. The patched copy goes through a normal update.
 
 use serde_json::{Value, json};
 
@@ -12,7 +10,7 @@ use crate::{
     schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema},
 };
 
-/// The kinds of patch, told apart by media type.
+/// The patch type, selected by the request's media type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PatchKind {
     Json,
@@ -32,7 +30,7 @@ impl PatchKind {
             "application/merge-patch+json" => Ok(Self::Merge),
             "application/strategic-merge-patch+json" if built_in => Ok(Self::Strategic),
             "application/apply-patch+yaml" => Ok(Self::Apply),
-            // The routes of built-in kinds refuse it before anybody who could say what is accepted.
+            // For built-in kinds the HTTP router rejects the request, so the error does not list the accepted types.
             _ if built_in => {
                 let message = "415: Unsupported Media Type";
                 let refusal = ApiError::new(415, "UnsupportedMediaType", message);
@@ -51,7 +49,7 @@ impl ApiServer {
         }
     }
 
-    /// The object with the `managedFields` that it has after this write.
+    /// Returns `object` with its `managedFields` updated for this write.
     pub(crate) fn track(
         &self,
         writer: &Writer,
@@ -68,7 +66,7 @@ impl ApiServer {
         tracked
     }
 
-    /// The object after a server-side apply.
+    /// Returns the result of a server-side apply of `applied` to `live`.
     pub(crate) fn merge_applied(
         &self,
         writer: &Writer,
@@ -82,7 +80,7 @@ impl ApiServer {
         apply(live, applied, &manager, force, &self.shape(r))
     }
 
-    /// The object after a patch of another kind.
+    /// Returns the result of applying a JSON, merge or strategic merge patch to `live`.
     pub(crate) fn patched(
         &self,
         r: &Resource,
@@ -111,7 +109,7 @@ impl ApiServer {
     }
 }
 
-/// An object of this kind and shape after a server-side apply.
+/// Runs a server-side apply with the schema `shape`, and converts failures to API errors.
 pub(crate) fn apply(
     live: Option<&Value>,
     applied: &Value,

@@ -1,9 +1,7 @@
-//! Where objects are kept, and what happened to them lately.
+//! The in-memory object store, with its revision counter and the history that watches replay.
 //!
-//! Owns: the collections, the one revision counter, and the history that watches replay.
-//! Always holds: each change has a revision of its own, one above the last; the object of a change
-//! carries that revision as its `resourceVersion`; the history has no gaps.
-//! Deliberately does not know: what makes an object valid, or who may change it.
+//! Invariants: each change increments the revision by one, and the changed object carries that revision as its
+//! `resourceVersion`. The history has no gaps. The store does no validation.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,13 +18,13 @@ use super::window::Window;
 type Names = BTreeMap<String, Arc<Value>>;
 type Collection = BTreeMap<String, Names>;
 
-/// How long the history is kept: a real server compacts every five minutes what is older than that.
+/// How long history is kept. Every five minutes, kube-apiserver compacts the history older than that.
 const HISTORY: SignedDuration = SignedDuration::from_mins(5);
 
 /// Events live for an hour after they were last written: `kube-apiserver --event-ttl`.
 const EVENT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
-/// What a change did to its object.
+/// The watch event type of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
     Added,
@@ -44,7 +42,7 @@ impl Verb {
     }
 }
 
-/// One change of one object.
+/// An entry of the store's history: the creation, update or deletion of one object.
 #[derive(Debug)]
 pub(crate) struct Change {
     pub(crate) revision: u64,
@@ -53,36 +51,36 @@ pub(crate) struct Change {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) verb: Verb,
-    /// The object after the change; for a deletion as it was last, with the revision of its end.
+    /// The object after the change. For a deletion, its final state with the revision of the deletion.
     pub(crate) object: Arc<Value>,
     pub(crate) previous: Option<Arc<Value>>,
-    /// The event as JSON, made by the first watch that needs it and shared by all.
+    /// The watch event as JSON, encoded on first use and shared by all watches.
     pub(crate) encoded: OnceLock<Bytes>,
 }
 
 /// How often an object of one name was created and deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lives {
-    /// Times that it was created.
+    /// The number of times the object was created.
     pub created: u64,
-    /// Times that it was deleted.
+    /// The number of times the object was deleted.
     pub deleted: u64,
 }
 
-/// What comes and goes all the time by design.
+/// The Event resource, whose objects expire and are excluded from the watch cache and the churn counts.
 const SHORT_LIVED: &str = "events";
 
-/// All objects, at the current revision.
+/// All API objects at the current revision, and their recent history.
 pub(crate) struct Store {
     collections: BTreeMap<Arc<str>, Collection>,
     history: VecDeque<Arc<Change>>,
     revision: u64,
     compacted: u64,
     last_compaction: Option<Timestamp>,
-    /// Events in the order in which they were written.
+    /// Writes of Event objects, oldest first, used to expire them.
     events: VecDeque<Arc<Change>>,
     lives: BTreeMap<String, Lives>,
-    /// What watches can begin with, by resource.
+    /// The watch cache window of each resource.
     windows: BTreeMap<Arc<str>, Window>,
     wake: watch::Sender<u64>,
 }
@@ -102,7 +100,7 @@ impl Store {
         }
     }
 
-    /// The same objects and history; changes of one are not changes of the other.
+    /// Returns an independent copy with the same objects and history.
     pub(crate) fn snapshot(&self) -> Self {
         Self {
             collections: self.collections.clone(),
@@ -117,7 +115,7 @@ impl Store {
         }
     }
 
-    /// How often each object was created and deleted, as `RESOURCE NAMESPACE/NAME`.
+    /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`.
     pub(crate) fn lives(&self) -> &BTreeMap<String, Lives> {
         &self.lives
     }
@@ -186,8 +184,7 @@ impl Store {
         object
     }
 
-    /// Removes events whose time is up. This is done when another is written, not by a clock of its
-    /// own: until then nobody cares.
+    /// Removes Events older than `EVENT_TTL`. Runs whenever an Event is written, so that no timer is needed.
     fn forget_events(&mut self, now: Timestamp) {
         let old = |change: &Arc<Change>| now.duration_since(change.at) >= EVENT_TTL;
         while self.events.front().is_some_and(old) {
@@ -197,7 +194,7 @@ impl Store {
             let collection = self.collections.get(&*written.resource);
             let names = collection.and_then(|it| it.get(&written.namespace));
             let stored = names.and_then(|it| it.get(&written.name));
-            // What was written again since then is further back in the line.
+            // An Event that has been rewritten since has a later entry in the queue.
             if stored.is_some_and(|stored| Arc::ptr_eq(stored, &written.object)) {
                 let last = (*written.object).clone();
                 self.remove(now, &written.resource, last);
@@ -205,7 +202,7 @@ impl Store {
         }
     }
 
-    /// Removes an object, and gives it as it was last.
+    /// Removes an object and returns its final state.
     pub(crate) fn remove(
         &mut self,
         now: Timestamp,
@@ -233,7 +230,7 @@ impl Store {
         Some(object)
     }
 
-    /// The changes after a revision; `None` when they are no longer all known.
+    /// Returns the changes after `revision`, or `None` if some of them are compacted.
     pub(crate) fn since(&self, revision: u64) -> Option<impl Iterator<Item = &Arc<Change>>> {
         let first = self.compacted + 1;
         let skip = (revision + 1).checked_sub(first)?;
@@ -241,12 +238,12 @@ impl Store {
         Some(self.history.range(skip.min(self.history.len())..))
     }
 
-    /// The revision after which a watch of this resource can begin.
+    /// Returns the oldest revision from which a watch of `resource` can start.
     pub(crate) fn watchable_since(&self, resource: &str) -> u64 {
         self.windows.get(resource).map_or(0, Window::since)
     }
 
-    /// The objects of a resource as they were at a revision; `None` when that is no longer known.
+    /// Returns the objects of a resource as of `revision`, or `None` if that revision is compacted.
     pub(crate) fn list_at(
         &self,
         resource: &str,
@@ -272,7 +269,7 @@ impl Store {
         Some(objects.into_values().collect())
     }
 
-    /// Forgets the history up to and with a revision.
+    /// Discards the history up to and including `revision`.
     pub(crate) fn compact(&mut self, revision: u64) {
         while self.history.front().is_some_and(|change| change.revision <= revision) {
             self.history.pop_front();
@@ -283,7 +280,7 @@ impl Store {
     fn record(&mut self, change: Change) {
         let now = change.at;
         self.count(&change);
-        // Events are watched in etcd itself (`DefaultWatchCacheSizes` of kube-apiserver).
+        // Events bypass the watch cache (`DefaultWatchCacheSizes` in kube-apiserver).
         if &*change.resource != SHORT_LIVED {
             let window = self.windows.entry(Arc::clone(&change.resource));
             window.or_default().add(change.revision, now);

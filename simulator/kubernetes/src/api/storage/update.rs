@@ -1,9 +1,7 @@
-//! Replacing an object, or one of its subresources.
+//! The update operation: optimistic concurrency, immutable metadata, `generation` and finalizer removal.
 //!
-//! Owns: optimistic concurrency, what a writer cannot change, generation, finalizers running out.
-//! Always holds: a write that changes nothing makes no new revision; an object that is being
-//! deleted goes when its last finalizer does.
-//! Deliberately does not know: patches; they arrive here as whole objects.
+//! Invariants: a no-op update creates no revision. A terminating object is removed with its last finalizer. Patches
+//! arrive here as complete objects.
 
 use std::sync::Arc;
 
@@ -23,7 +21,7 @@ use crate::{
     object::Meta,
 };
 
-/// Fields of `metadata` that the server owns: what a writer says of them is not stored.
+/// The `metadata` fields that the server sets. Values sent by a client are not stored.
 const KEPT: [&str; 7] = [
     "uid",
     "creationTimestamp",
@@ -35,11 +33,12 @@ const KEPT: [&str; 7] = [
 ];
 
 impl ApiServer {
-    /// Replaces an object (`subresource` empty) or its `status`. A `resourceVersion` in the object
-    /// must be the current one; without it the write is unconditional.
+    /// Replaces an object (`subresource` is empty) or its `status`. A `resourceVersion` in the object must be the
+    /// current one. Without one, the write is unconditional.
     ///
     /// # Errors
-    /// When the object is gone, has changed meanwhile, or is invalid.
+    ///
+    /// Fails if the object does not exist, has been modified concurrently, or is invalid.
     pub fn update(
         &mut self,
         now: Timestamp,
@@ -83,7 +82,7 @@ impl ApiServer {
         (r.rules.default)(&mut object);
         check_preconditions(writer, r, live, &object)?;
         kinds::keep(r, subresource, &mut object, live)?;
-        // Nothing that a status of a custom kind says of metadata counts, not even whose it is.
+        // A status update of a custom resource ignores all metadata, including the UID.
         let is_custom_status = subresource == "status" && !is_built_in(r);
         let fixed = if is_custom_status { Vec::new() } else { check_fixed(&object, live) };
         keep_metadata(&mut object, live);
@@ -102,7 +101,7 @@ impl ApiServer {
         if subresource.is_empty() && r.rules.grows {
             self.admit_by_rules(writer, r, &object, Some(live))?;
         }
-        // Being put on a node is not a change of what is wanted.
+        // Binding a pod to a node does not increment its generation.
         let wants = r.generation && subresource != "binding";
         if wants && kinds::desired_state_changed(r, &object, live) {
             let next = live.generation() + 1;
@@ -126,7 +125,7 @@ impl ApiServer {
         object: &Value,
         live: &Value,
     ) -> Result<(), ApiError> {
-        // A real server checks this twice, and says so.
+        // kube-apiserver runs this validation twice and reports each error twice.
         let mut causes = [fixed.clone(), fixed].concat();
         if matches!(subresource, "") {
             causes.extend(kinds::validate(r, object));
@@ -142,7 +141,7 @@ impl ApiServer {
         Err(ApiError::invalid(r, object.name(), &causes))
     }
 
-    /// Stores what changed, or removes what has waited only for its finalizers.
+    /// Stores the object if it changed, or removes it if it is terminating and nothing blocks its deletion any more.
     fn settle(
         &mut self,
         writer: &Writer,
@@ -151,7 +150,7 @@ impl ApiServer {
         live: &Arc<Value>,
     ) -> Arc<Value> {
         if is_finished(r, &object) {
-            // Watches see the object as it was stored last.
+            // The delete event carries the last stored state.
             self.purge(writer, r, (**live).clone());
             return Arc::new(object);
         }
@@ -161,7 +160,8 @@ impl ApiServer {
         self.commit(writer, r, object)
     }
 
-    /// Whether an object is stored as it is shown. One that an earlier definition has shaped is not.
+    /// Whether `shown` equals the stored object. It may differ if the object was stored under an earlier version of its
+    /// CRD.
     fn is_stored(&self, r: &Resource, shown: &Arc<Value>) -> bool {
         let place = (shown.namespace(), shown.name());
         self.store.get(&r.id, place.0, place.1).is_some_and(|stored| {
@@ -171,7 +171,7 @@ impl ApiServer {
     }
 }
 
-/// Whether nothing holds an object any more that is to be deleted.
+/// Whether a terminating object can be removed: it has no grace period, finalizers or kind-specific hold left.
 pub(crate) fn is_finished(r: &Resource, object: &Value) -> bool {
     let grace = object["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
     object.is_terminating()
@@ -186,7 +186,7 @@ fn check_preconditions(
     live: &Value,
     object: &Value,
 ) -> Result<(), ApiError> {
-    // A patch is held against what it changes, which is told as a field that may not change.
+    // For a patch, a different UID is reported later as a change to an immutable field.
     if !writer.patches {
         check_uid(r, object, live.uid())?;
     }
@@ -201,7 +201,7 @@ fn check_preconditions(
     Ok(())
 }
 
-/// Whether the object that was sent is the one that is stored, or none when there is no such object.
+/// Checks that the object's UID, if set, equals `stored`, which is empty if no such object exists.
 pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> Result<(), ApiError> {
     let (uid, name) = (object.uid(), object.name());
     if uid.is_empty() || uid == stored {
@@ -222,20 +222,20 @@ pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> Result<()
     Err(ApiError::conflict(r, name, why))
 }
 
-/// The version that a writer has seen; a 0 says as little as nothing.
+/// Returns the `resourceVersion` that the client sent, treating "0" as unset.
 pub(crate) fn given_version(object: &Value) -> &str {
     let version = object.resource_version();
     if version == "0" { "" } else { version }
 }
 
-/// What a writer may send only as it is.
+/// Rejects changes to `uid`, `deletionTimestamp` and `deletionGracePeriodSeconds`.
 fn check_fixed(object: &Value, live: &Value) -> Vec<Cause> {
     let meta = &object["metadata"];
     let differs = |field: &str| {
         let given = meta.get(field).filter(|given| !given.is_null() && **given != "");
         given.filter(|given| live["metadata"].get(field) != Some(given))
     };
-    // Who sends back what he read has not seen when it is to go by now.
+    // A terminating object's `deletionTimestamp` may have changed since the client read it, so it is not compared.
     let end = (!live.is_terminating()).then_some("deletionTimestamp");
     let fields = ["uid"].into_iter().chain(end).chain(["deletionGracePeriodSeconds"]);
     fields
@@ -253,8 +253,8 @@ fn keep_metadata(object: &mut Value, live: &Value) {
     }
 }
 
-/// Keeps all metadata but for who owns what: a status of a custom kind brings none, though what it
-/// says of them is noted.
+/// Restores all metadata from `live` except `managedFields`. A status update of a custom resource cannot change
+/// metadata, but its field ownership is recorded.
 fn keep_all_metadata(object: &mut Value, live: &Value) {
     let managed = object["metadata"].get("managedFields").cloned();
     object["metadata"] = live["metadata"].clone();

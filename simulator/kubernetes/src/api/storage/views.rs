@@ -1,8 +1,7 @@
-//! One stored object, seen through different groups and versions.
+//! Converts objects between their storage version and the group and version that a client requests.
 //!
-//! Owns: the `apiVersion` of an object, which is that of whoever asks.
-//! Always holds: going outward and inward again gives the stored object back.
-//! Deliberately does not know: conversion webhooks; versions of a custom kind differ in name only.
+//! Invariants: converting to a served version and back returns the stored object. Conversion webhooks are not modelled:
+//! versions of a custom resource differ only in `apiVersion`.
 
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use serde_json::Value;
 
 use crate::api::Resource;
 
-/// A stored object as this resource shows it.
+/// Converts a stored object to the group and version of `r`.
 pub(crate) fn outward(r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
     let version = r.api_version();
     if stored["apiVersion"] == *version {
@@ -24,7 +23,7 @@ pub(crate) fn outward(r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
     Arc::new(shown)
 }
 
-/// An object of this resource as it is stored.
+/// Converts an object of resource `r` to its storage version.
 pub(crate) fn inward(r: &Resource, storage_version: &str, mut object: Value) -> Value {
     if object["apiVersion"] == *storage_version {
         return object;

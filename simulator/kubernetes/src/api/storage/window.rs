@@ -1,27 +1,26 @@
-//! From where on the changes of a kind can still be watched.
+//! Models the size of the watch cache, which determines the oldest revision that a watch can start from.
 //!
-//! Owns: how many changes of each kind a server remembers for watches that begin.
-//! Always holds: the last hundred are remembered; more are only where they come faster than a client that has lost its
-//! connection comes back (`resizeCacheLocked` in apiserver's `watch_cache.go`).
-//! Deliberately does not know: the changes; those are the store's.
+//! The cache holds at least the last 100 changes of a resource. It grows only if changes arrive too fast for a
+//! disconnected client to resume (`resizeCacheLocked` in apiserver's `watch_cache.go`). The store keeps the changes
+//! themselves.
 
 use std::collections::VecDeque;
 
 use jiff::{SignedDuration, Timestamp};
 
-/// The fewest changes that are remembered, and the most.
+/// The lower and upper bounds of the watch cache's capacity.
 const LEAST: usize = 100;
 const MOST: usize = 100 * 1024;
 
-/// What is younger makes room for more.
+/// A full cache grows if its oldest change is younger than this.
 const FRESH: SignedDuration = SignedDuration::from_secs(75);
 
-/// The changes of one kind that watches can begin with, the oldest first.
+/// The revisions in the watch cache of one resource, oldest first.
 #[derive(Clone, Debug)]
 pub(crate) struct Window {
     room: usize,
     changes: VecDeque<(u64, Timestamp)>,
-    /// Whether any was ever forgotten.
+    /// Whether any change has been evicted.
     forgets: bool,
 }
 
@@ -32,7 +31,7 @@ impl Default for Window {
 }
 
 impl Window {
-    /// Remembers a change.
+    /// Records a change, and evicts the oldest ones if the cache is full.
     pub(crate) fn add(&mut self, revision: u64, at: Timestamp) {
         if self.changes.len() == self.room {
             self.resize(at);
@@ -56,7 +55,7 @@ impl Window {
         }
     }
 
-    /// The revision after which all changes are known.
+    /// Returns the revision after which all changes are still cached.
     pub(crate) fn since(&self) -> u64 {
         let oldest = self.changes.front().filter(|_| self.forgets);
         oldest.map_or(0, |(revision, _)| revision - 1)

@@ -1,7 +1,6 @@
-//! What all writes have in common.
+//! Options, checks and storage calls shared by all write operations.
 //!
-//! Owns: who writes, when, and how strictly; the checks on names, namespaces and revisions.
-//! Always holds: a dry run changes nothing.
+//! Invariants: a dry run changes nothing.
 
 use std::sync::Arc;
 
@@ -21,25 +20,25 @@ use crate::{
     object::Meta,
 };
 
-/// The largest request that etcd takes: `--max-request-bytes`.
+/// The maximum request size that etcd accepts (`--max-request-bytes`).
 const MAX_STORED: usize = 1536 * 1024;
 const SMALL: usize = 4 * 1024;
 
-/// One writer at one moment.
+/// The time, field manager and options of one write request.
 #[derive(Clone, Debug)]
 pub(crate) struct Writer<'a> {
     pub(crate) now: Timestamp,
-    /// Field manager.
+    /// The field manager name to record in `managedFields`.
     pub(crate) manager: &'a str,
     pub(crate) dry_run: bool,
     pub(crate) validation: FieldValidation,
-    /// Bytes of the request.
+    /// The size of the request in bytes.
     pub(crate) size: usize,
-    /// Paths of fields that the body gives more than once.
+    /// Paths of the fields that appear more than once in the request body.
     pub(crate) duplicates: Vec<String>,
-    /// Whether `managedFields` are right already (after an apply, or through a scale).
+    /// Whether `managedFields` is already up to date, as after a server-side apply or a write to `scale`.
     pub(crate) tracked: bool,
-    /// Whether the object is what a patch has made of the stored one.
+    /// Whether the written object is the result of a patch.
     pub(crate) patches: bool,
 }
 
@@ -58,10 +57,9 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Refuses a custom object that is too large for the server's own etcd. Built-in kinds have limits of
-/// their own.
+/// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds have their own limits.
 pub(crate) fn check_size(writer: &Writer, r: &Resource, object: &Value) -> Result<(), ApiError> {
-    // What comes in smaller pieces needs hundreds of them to get there, and is not measured.
+    // Small requests skip the check: it takes hundreds of them to reach the limit.
     let measured = writer.size >= SMALL && !is_built_in(r);
     if measured && encode(object).len() > MAX_STORED {
         return Err(ApiError::new(500, "", "etcdserver: request is too large"));
@@ -69,7 +67,7 @@ pub(crate) fn check_size(writer: &Writer, r: &Resource, object: &Value) -> Resul
     Ok(())
 }
 
-/// An accepted write.
+/// The object and warnings that a successful write returns.
 #[derive(Clone, Debug)]
 pub(crate) struct Written {
     pub(crate) object: Arc<Value>,
@@ -77,7 +75,7 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// The warnings go with the answer, whether it is the object or a refusal.
+    /// Attaches `warnings` to the result of a write, whether it succeeded or failed.
     pub(crate) fn or_refused(
         result: Result<Arc<Value>, ApiError>,
         warnings: Vec<String>,
@@ -90,7 +88,7 @@ impl Written {
 }
 
 impl ApiServer {
-    /// Stores the object, unless the run is dry.
+    /// Stores the object, unless this is a dry run.
     pub(crate) fn commit(&mut self, writer: &Writer, r: &Resource, object: Value) -> Arc<Value> {
         if writer.dry_run {
             return Arc::new(object);
@@ -103,7 +101,7 @@ impl ApiServer {
         stored
     }
 
-    /// Removes the object, unless the run is dry.
+    /// Removes the object from storage, unless this is a dry run.
     pub(crate) fn purge(&mut self, writer: &Writer, r: &Resource, last: Value) -> Arc<Value> {
         if writer.dry_run {
             return Arc::new(last);
@@ -119,7 +117,7 @@ impl ApiServer {
         removed
     }
 
-    /// Refuses objects in a namespace that is not there or is going away.
+    /// Rejects an object whose namespace does not exist or is terminating.
     pub(crate) fn check_namespace(
         &self,
         r: &Resource,
@@ -153,7 +151,7 @@ impl ApiServer {
     }
 }
 
-/// Fills in `apiVersion` and `kind` where they are missing, and refuses other ones.
+/// Sets `apiVersion` and `kind` if they are missing, and rejects values that do not match `r`.
 pub(crate) fn check_type(r: &Resource, object: &mut Value) -> Result<(), ApiError> {
     let built_in = is_built_in(r);
     let version = r.api_version();

@@ -1,19 +1,19 @@
-//! Decoding JSON into a built-in type, as Go would.
+//! Decodes JSON into a built-in type as Go's `encoding/json` does: with the same type errors, and dropping unknown and
+//! `omitempty` fields.
 //!
-//! Owns: type mismatches with Go's words, unknown fields, and what Go drops when it encodes again.
-//! Always holds: decoding what was decoded changes nothing.
+//! Invariants: decoding is idempotent.
 
 use serde_json::{Map, Value};
 
 use super::{Field, Type, Types};
 use crate::api::{metadata, quantity, wire::protobuf::is_zero};
 
-/// A value of the wrong type, in the words of Go's JSON decoder.
+/// A decoding error, worded like the one from Go's JSON decoder.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Mismatch(String);
 
-/// Decodes in place, and gives the paths of fields that the type does not have (they are dropped).
+/// Decodes `value` in place. Removes unknown fields and returns their paths.
 pub(crate) fn decode(value: &mut Value, of: &Type) -> Result<Vec<String>, Mismatch> {
     let mut decoder =
         Decoder { types: Types::built_in(), holder: "", path: Vec::new(), unknown: Vec::new() };
@@ -21,7 +21,7 @@ pub(crate) fn decode(value: &mut Value, of: &Type) -> Result<Vec<String>, Mismat
     Ok(decoder.unknown)
 }
 
-/// Decodes the `metadata` of an object whose kind is not built in.
+/// Decodes the `metadata` of a custom resource, and returns the paths of unknown fields.
 pub(crate) fn decode_metadata(object: &mut Value) -> Result<Vec<String>, Mismatch> {
     let of = Types::object_meta();
     let types = Types::built_in();
@@ -30,7 +30,7 @@ pub(crate) fn decode_metadata(object: &mut Value) -> Result<Vec<String>, Mismatc
     Ok(decoder.unknown.iter().map(|path| format!("metadata.{path}")).collect())
 }
 
-/// A step of the way from the root to a value.
+/// One segment of the path from the root object to a value.
 enum Part {
     Field(String),
     Key(String),
@@ -38,7 +38,7 @@ enum Part {
 }
 
 impl Part {
-    /// Go names only the fields in its messages.
+    /// Returns the name of a struct field segment. Go's error messages omit map keys and indexes.
     fn field(&self) -> Option<&str> {
         match self {
             Self::Field(name) => Some(name),
@@ -49,7 +49,7 @@ impl Part {
 
 struct Decoder<'a> {
     types: &'a Types,
-    /// The struct whose field is being decoded.
+    /// The name of the Go struct whose field is being decoded.
     holder: &'a str,
     path: Vec<Part>,
     unknown: Vec<String>,
@@ -167,7 +167,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Lists of resources are kept in thousandths, rounded up (`SetDefaults_ResourceList`).
+    /// Canonicalizes a quantity, rounding up to a multiple of `finest` billionths. Resource lists round to thousandths
+    /// (`SetDefaults_ResourceList`).
     fn quantity(&self, value: &mut Value, finest: i128) -> Result<(), Mismatch> {
         let text = match &*value {
             Value::String(text) => text.clone(),
@@ -220,7 +221,7 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// Times are kept in whole seconds, in UTC.
+/// Validates a timestamp and normalizes it to whole seconds in UTC.
 fn time(value: &mut Value) -> Result<(), Mismatch> {
     let Value::String(text) = value else {
         return Err(Mismatch(format!("parsing time {value}: not a string")));
@@ -258,7 +259,8 @@ fn micro_time(value: &Value) -> Result<(), Mismatch> {
     )))
 }
 
-/// Go writes whole floats such as `1.0` or `1e3` into integers when it comes from YAML tools.
+/// Whether `value` is a float without a fraction, such as `1.0` or `1e3`. YAML tools emit these, and integer fields
+/// accept them.
 fn whole(value: &Value) -> bool {
     value.as_f64().is_some_and(|number| number.fract() == 0.0) && value.as_u64().is_none()
 }
@@ -274,7 +276,7 @@ fn zero_of(of: &Type) -> Value {
     }
 }
 
-/// Go leaves out empty lists and maps of optional fields, and zeros that are no pointers.
+/// Whether Go's `omitempty` drops the value: an empty optional list or map, or a zero value that is not a pointer.
 fn is_omitted(field: &Field, value: &Value) -> bool {
     match (&field.of, value) {
         (Type::List(_), Value::Array(items)) => items.is_empty() && !field.required,

@@ -1,7 +1,6 @@
-//! The Go types behind the built-in kinds, as far as decoding JSON needs them.
+//! The Go types of the built-in kinds, in the detail needed to decode JSON and to mimic `omitempty`.
 //!
-//! Owns: a table of types made once from the recorded descriptions, and what Go leaves out.
-//! Always holds: the table is the same for all servers in a process; it never changes.
+//! The table is built once per process from the recorded OpenAPI definitions and never changes.
 
 pub(super) mod decode;
 
@@ -16,7 +15,7 @@ use simulator_net::determinism::apart;
 use super::wire::protobuf;
 use crate::schema::{record, reference};
 
-/// One type.
+/// The Go type of a field in a built-in kind.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Type {
     Text,
@@ -25,7 +24,7 @@ pub(super) enum Type {
     Int64,
     Float,
     Time,
-    /// A time with exactly six digits after the second.
+    /// A timestamp with exactly six fractional digits.
     MicroTime,
     Base64,
     IntOrText,
@@ -36,11 +35,11 @@ pub(super) enum Type {
     Map(Box<Type>),
     /// A struct, by its name in the table.
     Struct(Arc<str>),
-    /// One of two forms (some fields of CRD schemas).
+    /// A union of two types, used by some fields of CRD schemas.
     Either(Box<Type>, Box<Type>),
 }
 
-/// A struct with its fields.
+/// The name and fields of a Go struct.
 #[derive(Debug)]
 pub(super) struct Struct {
     /// The Go name, for example `PodSpec`.
@@ -50,13 +49,13 @@ pub(super) struct Struct {
     pub(super) fields: BTreeMap<String, Field>,
 }
 
-/// A field of a struct.
+/// The type and `omitempty` behaviour of a Go struct field.
 #[derive(Debug)]
 pub(super) struct Field {
     pub(super) of: Type,
-    /// Whether it is kept when it is an empty list or map.
+    /// Whether the field is kept when it is an empty list or map.
     pub(super) required: bool,
-    /// Whether it is kept when it is a zero number, text or truth.
+    /// Whether the field is kept when it is `0`, `""` or `false`.
     pub(super) keeps_zero: bool,
 }
 
@@ -68,7 +67,7 @@ pub(super) struct Types {
 }
 
 impl Types {
-    /// The types of the built-in kinds.
+    /// Returns the shared type table of the built-in kinds.
     pub(super) fn built_in() -> &'static Self {
         static SHARED: OnceLock<Types> = OnceLock::new();
         SHARED.get_or_init(|| apart(Self::from_record))

@@ -1,7 +1,6 @@
-//! `binding`: putting a pod on a node.
+//! The `pods/binding` subresource, which assigns a pod to a node.
 //!
-//! Owns: what a binding does to its pod.
-//! Always holds: a pod is bound once; nobody owns the field that names the node.
+//! Invariants: a pod is bound only once, and no field manager owns the `spec.nodeName` that a binding sets.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -22,7 +21,8 @@ impl ApiServer {
     /// Binds a pod to a node.
     ///
     /// # Errors
-    /// When the pod is gone, going, or bound already.
+    ///
+    /// Fails if the pod does not exist, is terminating, or is already bound.
     pub fn bind(
         &mut self,
         now: Timestamp,

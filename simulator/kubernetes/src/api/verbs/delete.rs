@@ -1,8 +1,6 @@
-//! The verb that deletes, an object or a collection.
+//! Handlers for `delete` and `deletecollection`. They parse the options, call `storage::delete` and build the response.
 //!
-//! Owns: the options of a deletion, wherever they are said, and the answer to it.
-//! Always holds: options in the body hide those in the address.
-//! Deliberately does not know: what a deletion does; see `delete`.
+//! Invariants: if the request has a body, the options in the query string are ignored.
 
 use std::sync::Arc;
 
@@ -43,7 +41,8 @@ impl ApiServer {
         }
     }
 
-    /// The objects that a `DELETE` of this path and query would take now, if it is about a collection.
+    /// Returns the objects that a `DELETE` of this path and query would delete, or `None` if the path is not a
+    /// collection.
     #[must_use]
     pub fn collection(&self, path: &str) -> Option<Vec<Arc<Value>>> {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
@@ -58,7 +57,7 @@ impl ApiServer {
         call: &Call,
         target: &Target,
     ) -> Result<Answer, ApiError> {
-        // All namespaces at once can only be listed and watched.
+        // Only list and watch work across all namespaces.
         if target.namespace.is_none() && (target.r.namespaced || !target.r.rules.deleted_together) {
             let is_known = is_built_in(&target.r);
             return Err(if is_known {
@@ -73,7 +72,7 @@ impl ApiServer {
         let selector = self.selector(&call.query, target)?;
         let listed =
             self.list_as(&target.r, target.namespace.as_deref(), &selector, &Query::default())?;
-        // They are shown as they were listed, not as they went.
+        // The response shows the objects as they were before the deletion.
         let mut deleted = Vec::new();
         for object in listed.objects {
             let place = (object.namespace(), object.name());
@@ -92,7 +91,7 @@ impl ApiServer {
 struct ParsedDeleteOptions {
     options: DeleteOptions,
     dry_run: bool,
-    /// Whether an object that stays for now is answered with `202 Accepted`.
+    /// Whether to respond with `202 Accepted` if the object is not removed immediately.
     accepted_only: bool,
 }
 
@@ -100,7 +99,7 @@ fn delete_options(call: &Call) -> Result<ParsedDeleteOptions, ApiError> {
     let body = call.request.body();
     let given =
         if body.is_empty() { Value::Null } else { json::parse_options(body, call.media_type())? };
-    // Options in the body hide those in the address, also those that they leave open.
+    // A body overrides the whole query string, including options that the body does not set.
     let no_query = Query::default();
     let query = if body.is_empty() { &call.query } else { &no_query };
     let grace = match given["gracePeriodSeconds"].as_i64() {

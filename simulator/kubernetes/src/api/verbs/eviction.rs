@@ -1,8 +1,7 @@
-//! `eviction`: a delete that respects disruption budgets.
+//! The `pods/eviction` subresource: a delete that respects PodDisruptionBudgets.
 //!
-//! Owns: which budget covers a pod, and spending from it.
-//! Always holds: a pod that a budget covers goes only when the budget allows it, and the budget
-//! remembers the pod until its controller has seen it go.
+//! Invariants: a pod covered by a budget is evicted only if the budget allows it. The pod stays in the budget's
+//! `disruptedPods` until the disruption controller observes its deletion.
 
 use std::sync::Arc;
 
@@ -26,10 +25,11 @@ use crate::{
 };
 
 impl ApiServer {
-    /// Evicts a pod: deletes it unless a disruption budget says no.
+    /// Deletes a pod unless a PodDisruptionBudget forbids it.
     ///
     /// # Errors
-    /// 429 when the budget is spent; else as a delete.
+    ///
+    /// Fails with 429 if the budget allows no disruption, and otherwise like a delete.
     pub fn evict(
         &mut self,
         now: Timestamp,
@@ -52,10 +52,10 @@ impl ApiServer {
             .cloned()
             .ok_or_else(|| ApiError::not_found(&PODS, name))?;
         self.spend(writer, &pod)?;
-        // As the real one: a precondition that does not hold has cost the budget its disruption already.
+        // As in kube-apiserver, the budget is consumed even if a precondition then fails.
         check_preconditions(&PODS, &pod, options)?;
         self.mark_disrupted(writer, &pod)?;
-        // The mark has given the pod another version.
+        // Adding the `DisruptionTarget` condition changed the pod's `resourceVersion`.
         let options = DeleteOptions { resource_version: None, ..options.clone() };
         self.delete_as(writer, &PODS, (namespace, name), &options).map(drop)
     }
@@ -88,7 +88,7 @@ impl ApiServer {
         Ok(Reply::json(201, &success).into())
     }
 
-    /// Says on the pod why it goes.
+    /// Adds the `DisruptionTarget` condition to the pod.
     fn mark_disrupted(&mut self, writer: &Writer, pod: &Value) -> Result<(), ApiError> {
         if writer.dry_run {
             return Ok(());
@@ -105,12 +105,12 @@ impl ApiServer {
                 "reason": "EvictionByEvictionAPI", "message": "Eviction API: evicting",
             }));
         }
-        // The server writes it past whoever owns the conditions.
+        // This write does not change `managedFields`.
         let past = Writer { tracked: true, ..writer.clone() };
         self.update_as(&past, &PODS, "status", marked).map(drop)
     }
 
-    /// Takes one disruption from the budget that covers the pod, if one does.
+    /// Consumes one disruption from the PodDisruptionBudget that covers the pod, if there is one.
     fn spend(&mut self, writer: &Writer, pod: &Value) -> Result<(), ApiError> {
         let phase = pod["status"]["phase"].as_str().unwrap_or_default();
         if matches!(phase, "Pending" | "Succeeded" | "Failed") || pod.is_terminating() {
@@ -151,7 +151,8 @@ fn is_ready(pod: &Value) -> bool {
         .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
-/// A pod that is not ready costs nothing, when the policy or a healthy budget says so.
+/// Whether an unready pod can be evicted without consuming the budget: the policy is `AlwaysAllow`, or enough pods are
+/// healthy.
 fn may_go_unready(budget: &Value) -> bool {
     let status = &budget["status"];
     let healthy = status["currentHealthy"].as_i64().unwrap_or(0);

@@ -1,8 +1,6 @@
-//! Lists: which objects, at which revision, in which portions.
+//! The `list` verb: selectors, pagination with `limit` and `continue`, and lists at an exact revision.
 //!
-//! Owns: selectors applied to a collection, `limit` and `continue`, lists at an exact revision.
-//! Always holds: all portions of one list show the same revision.
-//! Deliberately does not know: the form in which the list is shown.
+//! Invariants: all pages of a list are read at the same revision.
 
 use std::sync::Arc;
 
@@ -18,13 +16,13 @@ use crate::{
     object::Meta,
 };
 
-/// A portion of a list.
+/// One page of a list response.
 pub(crate) struct Listed {
     pub(crate) objects: Vec<Arc<Value>>,
     pub(crate) meta: ListMeta,
 }
 
-/// Where a list goes on.
+/// A parsed `continue` token: the list's revision and the last object returned.
 struct Continue {
     revision: u64,
     after: (String, String),
@@ -75,20 +73,20 @@ impl ApiServer {
         let limit = query
             .number("limit")?
             .and_then(|limit| usize::try_from(limit).ok())
-            // Who takes what the server has in its cache gets all of it.
+            // A list served from the watch cache (`resourceVersion=0`) ignores `limit`.
             .filter(|_| !from_cache);
         let mut meta = ListMeta { revision, ..ListMeta::default() };
         let limit = limit.filter(|limit| (1..=objects.len()).contains(limit));
-        // Whether anything that is left would be chosen is not looked at.
+        // A `continue` token is returned if any objects remain, even if none of them matches the selector.
         let goes_on = |limit: &usize| !Arc::ptr_eq(&objects[limit - 1], &left[left.len() - 1]);
         if let Some(limit) = limit.filter(goes_on) {
             let (namespace, name) = place(&objects[limit - 1]);
             meta.next = Some(format!("{revision}|{namespace}|{name}"));
-            // With a selector a real server does not count what it has not looked at.
+            // With a selector, kube-apiserver omits `remainingItemCount`.
             meta.remaining = selector.is_empty().then(|| objects.len() - limit);
             objects.truncate(limit);
         } else if !is_built_in(r) {
-            // Lists of custom resources say that nothing follows.
+            // The last page of a custom resource list has an empty `continue` field.
             meta.next = Some(String::new());
         }
         Ok(Listed { objects, meta })
@@ -104,7 +102,7 @@ impl ApiServer {
         let asked = query.revision()?.unwrap_or(0);
         match query.get("resourceVersionMatch") {
             Some("Exact") => Ok((asked, self.objects_at(r, namespace, asked, false)?)),
-            // Without a match rule, a limit makes an old revision exact.
+            // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
             None if asked > 0 && query.number("limit")?.is_some_and(|limit| limit > 0) => {
                 Ok((asked, self.objects_at(r, namespace, asked, false)?))
             }
@@ -135,7 +133,7 @@ impl ApiServer {
     }
 }
 
-/// The server has not come that far.
+/// Returns the error for a `resourceVersion` that is newer than the store's current revision.
 pub(crate) fn too_large(asked: u64, current: u64) -> ApiError {
     let message = format!("Timeout: Too large resource version: {asked}, current: {current}");
     ApiError::new(504, "Timeout", message).with_details(serde_json::json!({

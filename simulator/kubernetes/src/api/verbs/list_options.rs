@@ -1,15 +1,15 @@
-//! Options of lists and watches that go together, or do not.
-//!
-//! Owns: the refusals of options that contradict each other.
-//! Always holds: what is wrong is told all at once, in the order of a real server.
+//! Validates combinations of list and watch options. All errors are reported together, in kube-apiserver's order.
 
 use crate::api::{ApiError, Cause, wire::query::Query};
 
 const MATCH: &str = "resourceVersionMatch";
 const WITH_CONTINUE: &str = "resourceVersionMatch is forbidden when continue is provided";
 
+/// Validates the options of a list request.
+///
 /// # Errors
-/// When options of a list contradict each other.
+///
+/// Fails if the options contradict each other.
 pub(crate) fn check_list(query: &Query) -> Result<(), ApiError> {
     let mut causes = Vec::new();
     if let Some(matching) = query.get(MATCH) {
@@ -39,8 +39,11 @@ pub(crate) fn check_list(query: &Query) -> Result<(), ApiError> {
     refuse(&causes)
 }
 
+/// Validates the options of a watch request.
+///
 /// # Errors
-/// When options of a watch contradict each other.
+///
+/// Fails if the options contradict each other.
 pub(crate) fn check_watch(query: &Query) -> Result<(), ApiError> {
     let matching = query.get(MATCH);
     let initial = query.given("sendInitialEvents");

@@ -1,7 +1,5 @@
-//! What requests ask for: one file for each verb, and for each subresource that is more than a part of its object.
-//!
-//! Owns: the way from a path and a method to the work behind them.
-//! Deliberately does not know: what a write does to an object; see `storage`.
+//! Request routing and handlers, with one module per verb and per subresource that has its own logic. `storage`
+//! performs the writes.
 
 mod binding;
 mod delete;

@@ -1,8 +1,4 @@
-//! The verbs that read: get, list, watch, and a container's log.
-//!
-//! Owns: the parameters of these verbs.
-//! Always holds: nothing is changed.
-//! Deliberately does not know: how lists are cut and watches go on; see `list` and `watch`.
+//! Handlers for `get`, `list`, `watch` and `pods/log`. Pagination is in `list`, and event streaming is in `watch`.
 
 use jiff::SignedDuration;
 use rand::Rng;
@@ -21,7 +17,7 @@ use crate::api::{
     wire::{answer::Reply, query::Query},
 };
 
-/// A watch without a time-out ends after half an hour to an hour, at random.
+/// The range, in seconds, from which the timeout of a watch without `timeoutSeconds` is drawn.
 const DEFAULT_TIMEOUT: std::ops::Range<i64> = 1800..3600;
 
 impl ApiServer {
@@ -106,7 +102,7 @@ impl ApiServer {
         )
     }
 
-    /// Sets where the logs of containers come from.
+    /// Sets the callback that provides container logs.
     pub fn set_log_source(&mut self, source: LogSource) {
         self.logs = Some(source);
     }
@@ -144,15 +140,15 @@ impl ApiServer {
             let named = Resource { kind: "PodLogOptions".into(), ..(*target.r).clone() };
             return Err(ApiError::invalid(&named, target.name(), &[cause]));
         }
-        // Without a node there is nobody to ask.
+        // An unscheduled pod has no kubelet to read logs from.
         if pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty) {
             return Ok(Reply::text(204, "").into());
         }
         let source = self.logs.as_ref().ok_or_else(|| {
-            ApiError::not_modelled("pods/log: this world has no source of container logs")
+            ApiError::not_modelled("pods/log: this simulation has no source of container logs")
         })?;
         if call.query.flag("follow") {
-            return Err(ApiError::not_modelled("following a log; ask without -f"));
+            return Err(ApiError::not_modelled("following a log; retry without -f"));
         }
         let mut lines = source(&LogRequest {
             namespace: target.namespace().to_owned(),
@@ -169,7 +165,7 @@ impl ApiServer {
     }
 }
 
-/// A version that cannot be read is a bad request for a list alone; else it is told as a failure.
+/// Converts an invalid `resourceVersion` error to a 500. Only a list reports it as a bad request.
 fn as_failure(refusal: ApiError) -> ApiError {
     let why = refusal.message.trim_start_matches("invalid resource version: ");
     ApiError::new(500, "", why)

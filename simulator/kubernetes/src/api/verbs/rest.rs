@@ -1,8 +1,6 @@
-//! Requests: from a path and a method to the work behind them.
+//! Routes an HTTP request to the handler for its resource, subresource and verb.
 //!
-//! Owns: paths, verbs, and which verb of which subresource exists.
-//! Always holds: every request gets an answer; a refused one changes nothing.
-//! Deliberately does not know: sockets; and how each verb does its work.
+//! Invariants: every request gets a response, and a rejected request changes nothing.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -23,17 +21,17 @@ use crate::api::{
     },
 };
 
-/// The largest body that is read: 3 MiB, as on a real server.
+/// The maximum size of a request body: 3 MiB, as in kube-apiserver.
 pub(crate) const MAX_BODY: usize = 3 * 1024 * 1024;
 
-/// The longest name that an owner of fields can have.
+/// The maximum length of a `fieldManager` name, in bytes.
 const MAX_MANAGER: usize = 128;
 
-/// The answer to a request.
+/// The API server's response to a request: a complete reply or a watch stream.
 pub enum Answer {
-    /// All of it.
+    /// A complete response.
     Reply(Reply),
-    /// A stream of events that goes on.
+    /// An open stream of watch events.
     Watch(Box<Watch>),
 }
 
@@ -48,7 +46,7 @@ impl Answer {
     }
 }
 
-/// What a request is about.
+/// The resource, namespace, name and subresource in a request path.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) r: Arc<Resource>,
@@ -57,7 +55,7 @@ pub(crate) struct Target {
     pub(crate) subresource: String,
 }
 
-/// One request, read.
+/// An HTTP request with its parsed query string and the current time.
 pub(crate) struct Call<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,
@@ -76,17 +74,17 @@ impl<'a> Call<'a> {
         if value.is_empty() { "application/json" } else { value }
     }
 
-    /// The program that calls: the first word of its user agent.
+    /// Returns the client's name: its `User-Agent` up to the first `/`.
     pub(crate) fn agent(&self) -> &'a str {
         agent(self.request)
     }
 
-    /// Who will own the fields that this call writes.
+    /// Returns the field manager of this request: the `fieldManager` parameter, or else the client's name.
     pub(crate) fn manager(&self) -> Cow<'_, str> {
         self.query.get("fieldManager").unwrap_or_else(|| self.agent()).into()
     }
 
-    /// Refuses a name for the owner of fields that nobody could read.
+    /// Rejects a `fieldManager` that is too long or contains control characters.
     fn check_manager(&self, options: &str) -> Result<(), ApiError> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_MANAGER {
@@ -119,7 +117,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// The program behind a request, by its user agent.
+/// Returns the client's name: its `User-Agent` up to the first `/`, or "unknown".
 pub(crate) fn agent(request: &Request) -> &str {
     let value = request.headers().get(http::header::USER_AGENT);
     let value = value.and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -127,7 +125,7 @@ pub(crate) fn agent(request: &Request) -> &str {
 }
 
 impl ApiServer {
-    /// Answers a request.
+    /// Handles an HTTP request and returns the response.
     pub fn handle(&mut self, now: Timestamp, request: &Request) -> Answer {
         let in_json = in_json(request);
         let request = in_json.as_ref().unwrap_or(request);
@@ -189,7 +187,7 @@ impl ApiServer {
         }
     }
 
-    /// What a path of a resource is about.
+    /// Resolves a URL path to its resource, namespace, name and subresource.
     pub(super) fn target(&self, path: &str) -> Result<Target, ApiError> {
         let segments: Vec<String> = path.trim_matches('/').split('/').map(percent_decode).collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
@@ -236,7 +234,7 @@ impl ApiServer {
         Ok(Target { r: Arc::clone(r), namespace, name, subresource })
     }
 
-    /// Shows objects of this resource in the form that the caller wants.
+    /// Returns the renderer for the response format that the `Accept` header requests.
     pub(crate) fn renderer(&self, call: &Call, r: &Resource) -> Result<Renderer, ApiError> {
         let form = Form::negotiate(call.header("accept"), call.query.get("includeObject"))?;
         let printer = match self.registry.custom(r) {
@@ -247,8 +245,8 @@ impl ApiServer {
     }
 }
 
-/// The same request with its body in JSON, if it comes in protobuf. A kind that has no such form
-/// stays as it is, and is refused like any other media type that its resource does not take.
+/// Converts a request with a protobuf body to JSON. Returns `None` for other requests and for kinds without a protobuf
+/// form, which are later rejected as an unsupported media type.
 fn in_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE);
     let is_protobuf = content_type
@@ -265,7 +263,7 @@ fn in_json(request: &Request) -> Option<Request> {
             *converted.body_mut() = encode(&object);
             Some(converted)
         }
-        // Told where it is known what the body should have been.
+        // The error is reported later, when the expected kind is known.
         Err(_) => None,
     }
 }
@@ -304,7 +302,7 @@ fn first_segments(path: &str) -> String {
 }
 
 impl Target {
-    /// The namespace of the object, empty for one that has none.
+    /// Returns the namespace in the path, or an empty string if there is none.
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or_default()
     }

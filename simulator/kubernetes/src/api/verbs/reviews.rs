@@ -1,8 +1,6 @@
-//! Reviews: questions that are posted like objects, and answered at once.
+//! The `SelfSubjectAccessReview`, `SelfSubjectRulesReview` and `SelfSubjectReview` endpoints.
 //!
-//! Owns: who the caller is and what it may do.
-//! Always holds: nothing is stored. Everybody is the administrator and may do everything: roles are
-//! stored, and not enforced.
+//! Reviews are not stored. RBAC is not enforced, so every caller is reported as the cluster administrator.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -14,12 +12,12 @@ use crate::api::{
 };
 
 impl ApiServer {
-    /// The answer when the path is that of a review; `None` when it is not.
+    /// Handles a review request. Returns `None` if `path` is not a review endpoint.
     pub(crate) fn answer_review(&self, call: &Call, path: &str) -> Result<Option<Reply>, ApiError> {
         let (kind, status) = match path {
             "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => (
                 "SelfSubjectAccessReview",
-                json!({"allowed": true, "reason": "not modelled: everybody may do everything"}),
+                json!({"allowed": true, "reason": "not modelled: authorization; every request is allowed"}),
             ),
             "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews" => {
                 ("SelfSubjectRulesReview", rules())
@@ -72,7 +70,7 @@ mod tests {
                 .body(question.to_string().into())
                 .expect("a valid request");
         let Answer::Reply(reply) = api.handle(Timestamp::UNIX_EPOCH, &request) else {
-            panic!("a review is answered at once");
+            panic!("expected a complete reply, not a watch");
         };
         assert_eq!(reply.code, 201);
         assert_eq!(reply.value()["status"]["allowed"], true);

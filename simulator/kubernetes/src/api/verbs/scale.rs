@@ -1,7 +1,6 @@
-//! `scale`: the number of replicas, whatever the kind.
+//! The `scale` subresource of built-in and custom resources.
 //!
-//! Owns: reading and writing a `Scale` for built-in and custom kinds.
-//! Always holds: writing a scale changes the replicas and nothing else.
+//! Invariants: writing a `Scale` changes only the replica count.
 
 use std::sync::Arc;
 
@@ -43,7 +42,7 @@ impl ApiServer {
         };
         let manager = call.manager();
         let mut writer = call.writer(&manager)?;
-        // What is wrong with the body is told before what is not there.
+        // An invalid body is reported before a missing object.
         let given = match kind {
             Some(PatchKind::Apply) => {
                 json::parse(call.request.body(), call.media_type(), "Scale")?.value
@@ -66,7 +65,7 @@ impl ApiServer {
         Ok(Reply::json(200, &read(&paths, &written)).into())
     }
 
-    /// The object after its scale was patched, or updated when there is no kind of patch.
+    /// Patches the `Scale`, or replaces it if `kind` is `None`, and returns the updated parent object.
     fn write_scale(
         &mut self,
         call: &Call,
@@ -88,7 +87,7 @@ impl ApiServer {
         } else {
             let wanted = match kind {
                 Some(PatchKind::Json) => self.patched(r, PatchKind::Json, &scale, &given)?,
-                // A scale has no lists: merging it strategically is merging it.
+                // A `Scale` has no lists, so a strategic merge patch equals a merge patch.
                 Some(_) => self.patched(r, PatchKind::Merge, &scale, &given)?,
                 None => given,
             };
@@ -105,8 +104,8 @@ impl ApiServer {
                 object["metadata"][field] = given.into();
             }
         }
-        // An update, not a patch, of a custom resource's scale makes real servers up to 1.34 forget
-        // who owned the replicas, unless its body says what it is.
+        // In kube-apiserver up to 1.34, an update (not a patch) of a custom resource's scale drops the field managers
+        // of the replica count, unless the body has `kind` and `apiVersion`.
         let forgotten = kind.is_none() && !is_built_in(r) && !says_what_it_is(call);
         let tracked = if forgotten { &Value::Null } else { &written };
         owners.into_object(tracked, &r.api_version(), &mut object);
@@ -125,13 +124,13 @@ impl ApiServer {
     }
 }
 
-/// Whether a body names its kind.
+/// Whether the request body has both `kind` and `apiVersion`.
 fn says_what_it_is(call: &Call) -> bool {
     let body: Value = serde_json::from_slice(call.request.body()).unwrap_or_default();
     body["kind"].is_string() && body["apiVersion"].is_string()
 }
 
-/// The scale, with its owners, after a server-side apply.
+/// Returns the `Scale`, including `managedFields`, after a server-side apply.
 fn applied(
     call: &Call,
     target: &Target,
@@ -159,8 +158,8 @@ fn applied(
     misplaced.map_or(Ok(written), Err)
 }
 
-/// Real servers up to 1.34 cannot write the scale of a custom resource by applying it, only share what
-/// it has already.
+/// Returns the conversion error for a server-side apply to a custom resource's scale. In kube-apiserver up to 1.34,
+/// such an apply can only share ownership of the current value.
 fn inconvertible(what: &str, scale: &Resource, (namespace, name): (&str, &str)) -> ApiError {
     let version = scale.api_version();
     let message = format!(
@@ -169,7 +168,7 @@ fn inconvertible(what: &str, scale: &Resource, (namespace, name): (&str, &str)) 
     ApiError::new(500, "", message)
 }
 
-/// What the scale of an object is itself.
+/// Returns `r` with the group, version and kind of `autoscaling/v1` `Scale`.
 fn as_scale(r: &Resource) -> Resource {
     Resource {
         kind: "Scale".into(),
@@ -213,7 +212,7 @@ fn read(paths: &ScalePaths, object: &Value) -> Value {
     scale(&meta.into(), number(&paths.spec), number(&paths.status), &selector)
 }
 
-/// A body as the server decodes it.
+/// Normalizes a `Scale` request body as kube-apiserver's decoding does.
 fn decoded(body: &Value, replicas: i64) -> Value {
     let status = &body["status"];
     let selector = status["selector"].as_str().unwrap_or_default();
@@ -221,7 +220,7 @@ fn decoded(body: &Value, replicas: i64) -> Value {
     scale(&body["metadata"], replicas, running, selector)
 }
 
-/// Go leaves out what is empty, but the number of those that run.
+/// Builds a `Scale` object. As in Go, empty fields are omitted, except `status.replicas`.
 fn scale(metadata: &Value, replicas: i64, running: i64, selector: &str) -> Value {
     let mut spec = Map::new();
     if replicas != 0 {

@@ -1,7 +1,4 @@
-//! Choosing objects by labels and by fields.
-//!
-//! Owns: the grammar of both selectors.
-//! Always holds: an empty selector matches everything.
+//! Parses and evaluates label selectors and field selectors. An empty selector matches every object.
 
 use serde_json::{Value, json};
 
@@ -13,7 +10,7 @@ use crate::{
 /// A parsed label selector and field selector.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Selector {
-    /// As in `matchExpressions`.
+    /// The label requirements, in `matchExpressions` form.
     labels: Vec<Value>,
     fields: Vec<FieldRequirement>,
 }
@@ -26,7 +23,7 @@ struct FieldRequirement {
 }
 
 impl Selector {
-    /// Parses both selectors; `selectable` are the paths that a custom kind offers.
+    /// Parses a label selector and a field selector. `selectable` lists a CRD's `selectableFields`.
     pub(crate) fn parse(
         r: &Resource,
         selectable: &[String],
@@ -55,7 +52,7 @@ impl Selector {
         Ok(Self { labels, fields })
     }
 
-    /// Whether it matches everything.
+    /// Whether the selector has no requirements, and so matches every object.
     pub(crate) fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.fields.is_empty()
     }
@@ -171,11 +168,11 @@ fn parse_fields(text: &str) -> Result<Vec<FieldRequirement>, ApiError> {
     text.split(',').filter(|part| !part.is_empty()).map(parse).collect()
 }
 
-/// The text that a field selector compares with: empty when there is no such field.
+/// Returns the value at `path` as a string for field selectors to compare. A missing field is empty.
 fn field_value(object: &Value, path: &str) -> String {
     let regarding;
     let (object, path) = match path {
-        // Stored as core events, whatever view the selector was written for.
+        // Events are stored as core/v1 Events, even if the selector uses `events.k8s.io` field names.
         _ if path.starts_with("regarding.") => {
             regarding = path.replacen("regarding.", "involvedObject.", 1);
             (object, regarding.as_str())

@@ -1,8 +1,6 @@
-//! Requests that the server takes its time for.
+//! Decides which requests the API server delays, and until when.
 //!
-//! Owns: which requests wait, and until when.
-//! Always holds: a request that waits has done nothing yet.
-//! Deliberately does not know: how to wait; who asks does that, and asks again.
+//! Invariants: a delayed request has had no effect yet. The caller sleeps and then checks again.
 
 use http::Method;
 use jiff::{SignedDuration, Timestamp};
@@ -13,12 +11,12 @@ use crate::api::{
     wire::{answer::Request, query::Query},
 };
 
-/// How long a server waits for a version that it has not reached.
+/// How long a read waits for the store to reach its `resourceVersion`.
 const BEHIND: SignedDuration = SignedDuration::from_secs(3);
 
 impl ApiServer {
-    /// Until when a request has to wait that came at `arrived`, unless something changes before;
-    /// `None` when it can be answered.
+    /// Returns the time until which a request received at `arrived` must wait, or `None` if it can be handled now. A
+    /// change to the store may end the wait earlier.
     pub fn waits(
         &mut self,
         arrived: Timestamp,
@@ -43,11 +41,11 @@ impl ApiServer {
         }
         let query = Query::parse(Some(query));
         let asked = query.revision().ok()??;
-        // A watch tells it in its stream.
+        // A watch does not wait: it reports the error in its event stream.
         (asked > self.store.revision() && !query.flag("watch")).then_some(arrived + BEHIND)
     }
 
-    /// The custom resource whose collection is at a path.
+    /// Returns the custom resource whose collection is served at `path`.
     fn custom_at(&self, path: &str) -> Option<&Resource> {
         let mut parts = path.strip_prefix("/apis/")?.split('/');
         let (group, version) = (parts.next()?, parts.next()?);

@@ -1,11 +1,8 @@
-//! Watches: the changes of a collection as they happen.
+//! The state machine of a watch: initial events, changes, bookmarks and timeout. The caller polls it when the store
+//! changes or at the time that it returns.
 //!
-//! Owns: one watch's position in the history, its selector, its bookmarks and its end.
-//! Always holds: every change that the selector lets through is seen once and in order, or the
-//! watch ends with `410 Expired`; an object that comes to match is an addition, one that ceases to
-//! match is a deletion.
-//! Deliberately does not know: sockets. It is asked again when the store has changed or a time it
-//! named has come.
+//! Invariants: every change that matches the selector is delivered once and in order, or the watch ends with `410
+//! Expired`. An object that starts to match is sent as `ADDED`, and one that stops matching as `DELETED`.
 
 use std::sync::Arc;
 
@@ -23,17 +20,17 @@ use crate::api::{
     },
 };
 
-/// A real server sends bookmarks about once a minute, and one before a watch ends.
+/// kube-apiserver sends a bookmark about once a minute, and one shortly before a watch times out.
 const BOOKMARK_EVERY: SignedDuration = SignedDuration::from_secs(60);
 const BEFORE_END: SignedDuration = SignedDuration::from_secs(2);
 
-/// How long a watch of a kind goes on that was changed or is gone.
+/// How long a watch stays open after its CRD is changed or deleted.
 const TEARDOWN: SignedDuration = SignedDuration::from_secs(1);
 
-/// One watch of one client.
+/// The server-side state of one open watch request.
 pub struct Watch {
     pub(crate) resource: Arc<Resource>,
-    /// Whether its kind can change, and go.
+    /// Whether the watched resource is defined by a CRD, which can change or be deleted.
     pub(crate) custom: bool,
     pub(crate) namespace: Option<String>,
     pub(crate) selector: Selector,
@@ -41,30 +38,30 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: Start,
     pub(crate) cursor: u64,
-    /// What the client knows without a bookmark.
+    /// The revision that the client knows without a bookmark.
     pub(crate) known: u64,
     pub(crate) ends: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
     pub(crate) over: bool,
 }
 
-/// How a watch begins.
+/// The events that a watch sends first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// With the changes after the cursor.
+    /// Only the changes after the cursor.
     Changes,
-    /// With all objects, as additions, and a bookmark that says that these were all.
+    /// An `ADDED` event for every existing object, then an `initial-events-end` bookmark.
     State,
-    /// It has begun.
+    /// The watch has already started.
     Done,
 }
 
-/// What a watch has to say now.
+/// The events that one poll of a watch produced, and the time of the next poll.
 #[derive(Debug, Default)]
 pub struct Step {
-    /// Lines to send, in order.
+    /// The encoded events to send, in order.
     pub lines: Vec<Bytes>,
-    /// When to ask again even if nothing changes; `None` when the watch is over.
+    /// The time to poll again even if nothing changes, or `None` if the watch has ended.
     pub next: Option<Timestamp>,
 }
 
@@ -73,7 +70,7 @@ impl Watch {
         Self { ends: now + timeout, next_bookmark: next_bookmark(now, now + timeout), ..with }
     }
 
-    /// What is new since the last call.
+    /// Returns the events since the previous call.
     pub fn step(&mut self, api: &ApiServer, now: Timestamp) -> Step {
         let mut lines = Vec::new();
         if !self.over {
@@ -135,7 +132,7 @@ impl Watch {
         self.cursor = self.cursor.max(api.store.revision());
     }
 
-    /// Ends, since not all is known any more that has changed since the cursor.
+    /// Ends the watch with `410 Expired`, because the changes after its cursor are no longer available.
     fn expire(&mut self, since: u64, lines: &mut Vec<Bytes>) {
         let why = format!("too old resource version: {} ({since})", self.cursor);
         lines.push(error_line(&ApiError::expired(why)));
@@ -158,7 +155,7 @@ impl Watch {
             (true, false) => Verb::Deleted,
         };
         if verb != change.verb && verb == Verb::Deleted {
-            // The object as it was when it still matched, at the revision of the change.
+            // Send the last state that matched the selector, with the revision of this change.
             let mut last = change.previous.as_deref()?.clone();
             last["metadata"]["resourceVersion"] = change.revision.to_string().into();
             let last = api.registry.outward(&self.resource, &Arc::new(last));
@@ -180,7 +177,7 @@ impl Watch {
             return;
         }
         self.next_bookmark = next_bookmark(now, self.ends);
-        // Who knows where the server stands is not told again.
+        // Skip the bookmark if the client already knows the current revision.
         if self.bookmarks && self.cursor > self.known {
             lines.push(self.mark(now, Value::Null));
         }
@@ -197,7 +194,7 @@ impl Watch {
         self.renderer.event(now, "BOOKMARK", &object)
     }
 
-    /// For the trace.
+    /// Returns the watched resource, for the simulation trace.
     #[must_use]
     pub fn resource(&self) -> &Resource {
         &self.resource

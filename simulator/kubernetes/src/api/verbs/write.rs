@@ -1,8 +1,6 @@
-//! The verbs that write: create, update, patch.
+//! Handlers for `create`, `update` and `patch`. They parse the body, call `storage` and build the response.
 //!
-//! Owns: reading the body of such a request, and the answer to it.
-//! Always holds: the object in the body is the one that the path names.
-//! Deliberately does not know: what a write does; see `create`, `update`.
+//! Invariants: the name and namespace in the body match the request path.
 
 use std::sync::Arc;
 
@@ -28,7 +26,7 @@ use crate::{
     object::Meta,
 };
 
-/// What Go reads first of every object.
+/// The Go type into which kube-apiserver first decodes every body, as printed in its errors.
 const TYPE_META: &str = r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
 
 const BODIES: &str = "application/json, application/yaml, application/vnd.kubernetes.protobuf";
@@ -112,7 +110,7 @@ impl ApiServer {
         self.written(call, &target.r, 200, written)
     }
 
-    /// A patch whose result is no object of the kind is told differently from such a body.
+    /// Checks that a patched object still decodes as its kind. The error differs from that for an invalid request body.
     fn check_patched(&self, r: &Resource, patched: &Value) -> Result<(), ApiError> {
         let Some(of) = Types::built_in().of_kind(&r.api_version(), &r.kind) else {
             return Ok(());
@@ -144,7 +142,7 @@ impl ApiServer {
         };
         check_type(r, &mut applied)?;
         if live.is_none() {
-            // There is nothing yet that it could be compared with.
+            // There is no live object to compare the `resourceVersion` with.
             metadata::of(&mut applied).remove("resourceVersion");
         }
         keep_own_part(r, &target.subresource, &mut applied);
@@ -171,7 +169,7 @@ impl ApiServer {
         self.written(call, r, 201, written)
     }
 
-    /// The object in the body. Custom kinds have to say what they are.
+    /// Parses the object in the request body. A custom resource must have `kind` and `apiVersion`.
     pub(crate) fn body(
         &self,
         call: &Call,
@@ -190,7 +188,7 @@ impl ApiServer {
         Ok(object)
     }
 
-    /// The body as JSON, whatever its kind.
+    /// Parses the request body as a JSON object without checking its kind.
     pub(crate) fn read_body(
         &self,
         call: &Call,
@@ -248,7 +246,7 @@ impl ApiServer {
     }
 }
 
-/// The kind of a patch whose options go with it.
+/// Returns the request's patch type, after checking that `fieldManager` and `force` are valid for it.
 pub(crate) fn patch_kind(call: &Call, r: &Resource) -> Result<PatchKind, ApiError> {
     let kind = PatchKind::of_media_type(r, call.media_type())?;
     if kind == PatchKind::Apply && call.query.get("fieldManager").is_none() {
@@ -261,7 +259,7 @@ pub(crate) fn patch_kind(call: &Call, r: &Resource) -> Result<PatchKind, ApiErro
     Ok(kind)
 }
 
-/// An applied object has to say what it is.
+/// Checks that a server-side apply body has `apiVersion` and `kind`.
 pub(crate) fn check_says_type(applied: &Value) -> Result<(), ApiError> {
     let says = |field: &str| applied[field].as_str().is_some_and(|text| !text.is_empty());
     if says("apiVersion") && says("kind") {
@@ -271,7 +269,7 @@ pub(crate) fn check_says_type(applied: &Value) -> Result<(), ApiError> {
     }
 }
 
-/// An applied object has to be of the kind that the path names.
+/// Checks that the `apiVersion` and `kind` of a server-side apply body match `r`.
 pub(crate) fn check_is(r: &Resource, applied: &Value) -> Result<(), ApiError> {
     let text = |field: &str| applied[field].as_str().unwrap_or_default();
     let (version, kind) = (text("apiVersion"), text("kind"));
@@ -283,8 +281,8 @@ pub(crate) fn check_is(r: &Resource, applied: &Value) -> Result<(), ApiError> {
     Err(ApiError::bad_request(why))
 }
 
-/// Puts the object into the namespace that the path says, and refuses one that has no name or says
-/// otherwise.
+/// Sets a missing namespace from the request path. Rejects an object whose name is missing, or whose name or namespace
+/// differs from the path.
 pub(crate) fn in_place(target: &Target, mut object: Value) -> Result<Value, ApiError> {
     if !matches!(object["metadata"], Value::Null | Value::Object(_)) {
         let found = type_name(&object["metadata"]);
@@ -319,8 +317,8 @@ pub(crate) fn in_place(target: &Target, mut object: Value) -> Result<Value, ApiE
     Ok(object)
 }
 
-/// Puts what is applied to a live object where the path says; it needs no name. Conflicts are told
-/// before a wrong name, so that refusal is left to the caller.
+/// Like `match_request_path`, for a server-side apply to an existing object, where the name is optional. A mismatch is
+/// returned beside the object, because field conflicts are reported first.
 pub(crate) fn in_place_or_not(
     target: &Target,
     mut applied: Value,
@@ -335,7 +333,7 @@ pub(crate) fn in_place_or_not(
     }
 }
 
-/// Says which object was to be applied, in the words in which the body named it.
+/// Prefixes a server-side apply type error with the namespace and name given in the request body.
 fn name_patch(r: &Resource, (namespace, name): (&str, &str), refusal: ApiError) -> ApiError {
     if refusal.code != 500 {
         return refusal;
@@ -347,7 +345,7 @@ fn name_patch(r: &Resource, (namespace, name): (&str, &str), refusal: ApiError) 
     ApiError::new(500, "", message)
 }
 
-/// An apply through one endpoint says nothing about the part that belongs to the other.
+/// Removes the fields that this endpoint does not write: `status` for the main resource, and the spec for `status`.
 fn keep_own_part(r: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::fields(applied);
     match subresource {

@@ -1,8 +1,6 @@
-//! What the server says about itself: version, health, and where its descriptions are.
+//! Routes the non-resource URLs: `/version`, health checks, discovery and OpenAPI.
 //!
-//! Owns: the paths that name no resource.
-//! Always holds: these answers depend on the served resources only, never on objects.
-//! Deliberately does not know: the shape of discovery and OpenAPI documents.
+//! Invariants: these responses depend only on the served resources, never on stored objects.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -13,7 +11,7 @@ use crate::api::{ApiError, ApiServer, verbs::rest::Call};
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 impl ApiServer {
-    /// The answer when the path names no resource; `None` when it does.
+    /// Handles a non-resource URL. Returns `None` if `path` refers to a resource.
     pub(crate) fn about_itself(&self, call: &Call, path: &str) -> Result<Option<Reply>, ApiError> {
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
         let aggregated = wants_aggregated(call.header("accept"));

@@ -1,7 +1,4 @@
-//! What the server answers at once.
-//!
-//! Owns: the shape of an answer, and the forms in which a client can ask for objects.
-//! Always holds: a finished answer is bytes; nothing in it refers back to the server.
+//! Non-streaming HTTP responses, and negotiation of the response format.
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -11,14 +8,14 @@ use crate::api::ApiError;
 /// A request: method, path with query, headers, and the whole body.
 pub type Request = http::Request<Bytes>;
 
-/// A complete answer.
+/// A complete, non-streaming HTTP response.
 #[derive(Clone, Debug)]
 pub struct Reply {
     /// HTTP status code.
     pub code: u16,
     /// Media type of the body.
     pub content_type: &'static str,
-    /// The body.
+    /// The encoded response body.
     pub body: Bytes,
     /// Texts for `Warning` headers.
     pub warnings: Vec<String>,
@@ -27,13 +24,13 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// A JSON body.
+    /// Creates a response with a JSON body.
     #[must_use]
     pub fn json(code: u16, body: &Value) -> Self {
         Self::raw(code, "application/json", encode(body))
     }
 
-    /// A plain text.
+    /// Creates a response with a plain text body.
     #[must_use]
     pub fn text(code: u16, body: impl Into<String>) -> Self {
         Self::raw(code, "text/plain; charset=utf-8", Bytes::from(body.into()))
@@ -43,7 +40,7 @@ impl Reply {
         Self { code, content_type, body, warnings: Vec::new(), retry_after: None }
     }
 
-    /// The body as JSON; `null` when it is not JSON.
+    /// Parses the body as JSON. Returns `null` if it is not JSON.
     #[must_use]
     pub fn value(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
@@ -64,23 +61,23 @@ impl From<ApiError> for Reply {
     }
 }
 
-/// JSON text of a value.
+/// Serializes a value as JSON.
 pub(crate) fn encode(value: &Value) -> Bytes {
-    serde_json::to_vec(value).expect("a JSON value always has a text").into()
+    serde_json::to_vec(value).expect("a JSON value can always be serialized").into()
 }
 
-/// The form in which a client wants objects.
+/// The representation of objects that a client requests with `Accept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// As they are.
+    /// Complete objects.
     Whole,
-    /// `PartialObjectMetadata`.
+    /// Metadata only, as `PartialObjectMetadata`.
     Metadata,
-    /// A `Table` whose rows carry this much of their object.
+    /// A `Table`, whose rows include the given part of each object.
     Table(Included),
 }
 
-/// What the rows of a table carry.
+/// The `includeObject` option: how much of its object each table row contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Included {
     Nothing,
@@ -89,7 +86,7 @@ pub(crate) enum Included {
 }
 
 impl Form {
-    /// The first form in an `Accept` header that the server has.
+    /// Returns the first supported format in an `Accept` header.
     pub(crate) fn negotiate(accept: &str, include: Option<&str>) -> Result<Self, ApiError> {
         let included = match include {
             Some("None") => Included::Nothing,

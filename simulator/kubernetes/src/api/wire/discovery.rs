@@ -1,7 +1,6 @@
-//! Discovery: which groups, versions and resources there are.
+//! The API discovery documents, in the legacy form (one per group version) and the aggregated form.
 //!
-//! Owns: the discovery documents, in the old form (one per group and version) and in the aggregated.
-//! Always holds: groups come in order of name, resources too.
+//! Invariants: groups and resources are sorted by name.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,7 +11,7 @@ use crate::api::{ApiError, ApiServer, Resource, kinds::Subresource, names::versi
 const CHANGE: &[&str] = &["get", "patch", "update"];
 
 impl ApiServer {
-    /// Resources of each group and version, by name.
+    /// Returns the served resources of each group and version, sorted by plural name.
     pub(crate) fn served(&self) -> BTreeMap<(String, String), Vec<Arc<Resource>>> {
         let mut served: BTreeMap<(String, String), Vec<Arc<Resource>>> = BTreeMap::new();
         for r in self.registry.all() {

@@ -1,7 +1,6 @@
-//! Reading the text of a request body.
+//! Parses JSON and YAML request bodies and records duplicate JSON fields.
 //!
-//! Owns: JSON with a record of fields that are given twice, and YAML.
-//! Always holds: of a field given twice the last value counts, as on a real server.
+//! Invariants: the last value of a duplicate field wins, as in kube-apiserver.
 
 use std::{cell::RefCell, fmt};
 
@@ -10,22 +9,23 @@ use serde_json::{Map, Number, Value};
 
 use crate::api::ApiError;
 
-/// Bytes of an unreadable body that are shown.
+/// The maximum number of bytes of an unparsable body that an error message quotes.
 const SHOWN: usize = 30;
 
-/// A parsed body.
+/// A parsed request body and its duplicate fields.
 pub(crate) struct Parsed {
     pub(crate) value: Value,
     /// Paths of fields that are given more than once.
     pub(crate) duplicates: Vec<String>,
 }
 
-/// Parses JSON, or YAML when the media type says so.
+/// Parses JSON, or YAML if the media type says so.
 ///
 /// # Errors
-/// When the body cannot be read; `expected` is the kind that it should hold.
+///
+/// Fails with 400 if the body cannot be parsed. The message names the `expected` kind.
 pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> Result<Parsed, ApiError> {
-    // JSON is YAML too, and then told of in JSON's words.
+    // A JSON body is also valid YAML, but is parsed as JSON to get the same diagnostics.
     let is_json = || serde_json::from_slice::<Map<String, Value>>(body).is_ok();
     if media_type.ends_with("yaml") && !is_json() {
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is an octal number.
@@ -50,7 +50,7 @@ fn unreadable(wrong: &serde_json::Error) -> String {
     format!("couldn't get version/kind; json parse error: {wrong}")
 }
 
-/// What Go calls the type of a value that it cannot take.
+/// Returns the name that Go's `cannot unmarshal` errors use for the type of `value`.
 pub(crate) fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Array(_) => "array",
@@ -61,7 +61,7 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// A body that is none of the kind.
+/// Returns the 400 error for a body that cannot be decoded as the `expected` kind.
 pub(crate) fn unrecognized(body: &[u8], expected: &str, why: impl fmt::Display) -> ApiError {
     let start = &body[..body.len().min(SHOWN)];
     let mut shown = match body.first() {
@@ -77,10 +77,11 @@ pub(crate) fn unrecognized(body: &[u8], expected: &str, why: impl fmt::Display) 
     ))
 }
 
-/// Parses the options of a request.
+/// Parses a body that contains request options, such as `DeleteOptions`.
 ///
 /// # Errors
-/// In other words than for an object, and as a failure of the server.
+///
+/// Invalid JSON fails with 500 rather than 400, as in kube-apiserver.
 pub(crate) fn parse_options(body: &[u8], media_type: &str) -> Result<Value, ApiError> {
     let parsed = parse(body, media_type, "").map_err(|refusal| match parse_json(body) {
         Err(wrong) => ApiError::new(500, "", unreadable(&wrong)),
@@ -89,10 +90,11 @@ pub(crate) fn parse_options(body: &[u8], media_type: &str) -> Result<Value, ApiE
     parsed.map(|parsed| parsed.value)
 }
 
-/// Parses a patch in JSON.
+/// Parses the JSON body of a patch request.
 ///
 /// # Errors
-/// In other words than for an object.
+///
+/// Fails with 400 "error decoding patch" if the body is not JSON.
 pub(crate) fn parse_patch(body: &[u8]) -> Result<Parsed, ApiError> {
     let wrong = |wrong| ApiError::bad_request(format!("error decoding patch: {wrong}"));
     parse_json(body).map_err(wrong)

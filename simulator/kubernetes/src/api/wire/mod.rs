@@ -1,7 +1,4 @@
-//! How requests and answers are written.
-//!
-//! Owns: JSON, protobuf and tables; queries; the documents that tell clients what there is.
-//! Deliberately does not know: what a request does.
+//! Wire formats of the API: JSON, protobuf, tables, query strings, and the discovery and OpenAPI documents.
 
 pub(super) mod about;
 pub(super) mod answer;

@@ -1,10 +1,9 @@
-//! OpenAPI v3 documents, one for each group and version.
+//! The OpenAPI v3 documents, one per group and version, as used by `kubectl explain` and field validation.
 //!
-//! Owns: the documents that `kubectl explain` and server-side field validation look at.
-//! Always holds: a document describes exactly the resources of its group and version, and every
-//! schema that it refers to is in it.
-//! Deliberately does not know: objects. Only what clients look at is here: schemas, and per path
-//! the kind and the parameters of the operations.
+//! Only the parts that clients read are generated: schemas, and each operation's kind and parameters.
+//!
+//! Invariants: a document describes exactly the resources of its group and version, and contains every schema that it
+//! references.
 
 use std::sync::Arc;
 
@@ -24,7 +23,7 @@ impl ApiServer {
             .map(|((group, version), resources)| {
                 let root = resources[0].root();
                 let path = root.trim_start_matches('/').to_owned();
-                // Clients cache by this hash; custom kinds can change, so it follows them.
+                // Clients cache the document by this hash, so it must change when a CRD does.
                 let hash = self.schema_hash(group, version);
                 (path, json!({"serverRelativeURL": format!("/openapi/v3{root}?hash={hash:016X}")}))
             })
@@ -46,7 +45,7 @@ impl ApiServer {
         Ok(Reply::json(200, &document))
     }
 
-    /// The schemas of some resources, and all that these refer to.
+    /// Returns the schemas of `resources` and every schema that they reference.
     pub(crate) fn schemas<'a>(
         &self,
         resources: impl IntoIterator<Item = &'a Arc<Resource>>,
@@ -79,7 +78,7 @@ impl ApiServer {
     }
 }
 
-/// Adds a schema and all that it refers to.
+/// Adds the named schema and every schema that it references.
 fn include(name: &str, schemas: &mut Map<String, Value>) {
     let Some(schema) = record().definitions.get(name).filter(|_| !schemas.contains_key(name))
     else {

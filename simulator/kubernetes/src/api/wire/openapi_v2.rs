@@ -1,9 +1,6 @@
-//! The older OpenAPI document: the schemas of all kinds in one.
+//! The `/openapi/v2` document, as JSON and in the protobuf form that `kubectl` requests (gnostic's `OpenAPIv2.proto`).
 //!
-//! Owns: `/openapi/v2`, as JSON and in the protobuf form that `kubectl` asks for, whose messages are
-//! those of gnostic's `OpenAPIv2.proto`.
-//! Always holds: both forms have the schemas of the newer documents, said in the older words.
-//! Deliberately does not know: paths. Clients that still read this document look up kinds in it.
+//! It contains the v3 schemas converted to v2. `paths` is empty, because clients only look up kinds in it.
 
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -13,7 +10,8 @@ use super::answer::Reply;
 use crate::api::ApiServer;
 
 const PROTOBUF: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
-/// What clients ask for since ever. It is no media type by the rules, so the answer has the other one.
+/// The deprecated media type that clients still request. The `@` makes it invalid, so responses use
+/// `PROTOBUF_MEDIA_TYPE`.
 const EARLIER: &str = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 
 impl ApiServer {
@@ -32,8 +30,8 @@ impl ApiServer {
     }
 }
 
-/// A schema in the words of the older form: a reference may stand beside other fields, and there
-/// are no alternatives.
+/// Converts an OpenAPI v3 schema to v2: inlines a single `allOf` reference, and drops `oneOf`, `anyOf`, `not` and
+/// `nullable`.
 fn older(schema: Value) -> Value {
     let Value::Object(fields) = schema else {
         return match schema {
@@ -62,7 +60,7 @@ fn older(schema: Value) -> Value {
     told.into()
 }
 
-/// A protobuf message that is being written.
+/// A builder for an encoded protobuf message.
 #[derive(Default)]
 struct Message(Vec<u8>);
 
@@ -78,7 +76,7 @@ impl Message {
         self.bytes(number, &message.0)
     }
 
-    /// Something that is text in JSON; nothing for what is not there.
+    /// Appends `value` as string field `number`. Appends nothing if it is not a string.
     fn text(self, number: u32, value: &Value) -> Self {
         match value.as_str() {
             Some(text) => self.bytes(number, text.as_bytes()),
@@ -86,7 +84,7 @@ impl Message {
         }
     }
 
-    /// Named schemas: definitions, or the properties of an object.
+    /// Encodes a map of named schemas: `definitions`, or the `properties` of an object.
     fn schemas(schemas: &Value) -> Self {
         let schemas = schemas.as_object().into_iter().flatten();
         schemas.fold(Self::default(), |all, (name, schema)| {
@@ -117,7 +115,7 @@ impl Message {
         }
         let extensions = schema.as_object().into_iter().flatten();
         for (name, value) in extensions.filter(|(name, _)| name.starts_with("x-")) {
-            // What is JSON is YAML.
+            // Extension values are encoded as YAML, and JSON is valid YAML.
             let yaml = Self::default().bytes(2, value.to_string().as_bytes());
             let named = Self::default().bytes(1, name.as_bytes());
             told = told.message(31, named.message(2, yaml));

@@ -1,15 +1,13 @@
-//! Bodies in Kubernetes' protobuf form.
+//! Converts Kubernetes protobuf request bodies to JSON. `kubectl` and client-go's typed clients send built-in kinds
+//! this way. Custom resources have no protobuf form.
 //!
-//! Owns: turning such a body into the JSON that the rest of the server reads. `kubectl` and other
-//! clients of Go's typed client set send built-in kinds like this.
-//! Always holds: a number or text that Go's type cannot leave unset is left out when it is zero, as
-//! its JSON form would; custom kinds have no such form, on a real server neither.
-//! Deliberately does not know: what kinds mean. Field numbers are in `protobuf/messages.txt`, which
-//! follows the `generated.proto` files of Kubernetes 1.34: one message a line, each field as
-//! `number:name:type`. Types: `s` text, `b` bool, `i` integer, `y` bytes, `d` double, `T` time, `U`
-//! time with microseconds, `q` quantity, `x` number or text, `j` JSON, `e` list of texts, `=name` a
-//! message; before them `*` a list, `%` a map from texts, `^` a message whose fields belong to the
-//! one around it; `!` after them keeps zeros.
+//! Invariants: zero values of non-pointer Go fields are omitted, as in their JSON form.
+//!
+//! Field numbers are in `protobuf/messages.txt`, which follows the `generated.proto` files of Kubernetes 1.34. It has
+//! one message per line, with each field as `number:name:type`. Types: `s` string, `b` bool, `i` integer, `y` bytes,
+//! `d` double, `T` time, `U` time with microseconds, `q` quantity, `x` int-or-string, `j` JSON, `e` list of strings,
+//! `=name` a message. Prefixes: `*` a list, `%` a map with string keys, `^` an inlined message. The suffix `!` keeps
+//! zero values.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -18,13 +16,13 @@ use serde_json::{Map, Value};
 
 use crate::api::kinds::base64;
 
-/// Media type of such bodies.
+/// The media type of Kubernetes protobuf bodies.
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 
-/// Every such body begins with this.
+/// The prefix of every Kubernetes protobuf body.
 const MAGIC: &[u8] = b"k8s\0";
 
-/// A body that cannot be read.
+/// An error in decoding a protobuf request body.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum Unreadable {
     #[error(
@@ -41,7 +39,7 @@ pub(crate) enum Unreadable {
     UnknownKind { kind: String, version: String },
 }
 
-/// The JSON form of a body.
+/// Decodes a Kubernetes protobuf body into JSON.
 pub(crate) fn to_json(body: &[u8]) -> Result<Value, Unreadable> {
     let rest = body.strip_prefix(MAGIC).ok_or(Unreadable::NoPrefix)?;
     if rest.is_empty() {
@@ -75,13 +73,13 @@ pub(crate) fn to_json(body: &[u8]) -> Result<Value, Unreadable> {
     Ok(Value::Object(object))
 }
 
-/// The object that a client in Go has sent; `None` where the body is no protobuf of Kubernetes.
+/// Decodes a protobuf request body from a Go client into JSON. Returns `None` if it is not Kubernetes protobuf.
 #[must_use]
 pub fn json_of_protobuf(body: &[u8]) -> Option<Value> {
     to_json(body).ok()
 }
 
-/// One field of a message of the table.
+/// The definition of one message field, from `messages.txt`.
 #[derive(Debug)]
 struct Field {
     name: &'static str,
@@ -155,7 +153,7 @@ fn field(text: &'static str) -> Option<(u64, Field)> {
     Some((number.parse().ok()?, field))
 }
 
-/// The message of a kind: `core.v1.ConfigMap`, `rbac.v1.Role`.
+/// Returns the message definition of a kind, such as `core.v1.ConfigMap` or `rbac.v1.Role`.
 fn message_of(version: &str, kind: &str) -> Option<&'static Message> {
     let (group, number) = version.rsplit_once('/').unwrap_or(("core", version));
     let group = group.split('.').next().unwrap_or_default();
@@ -204,7 +202,7 @@ fn read(message: &Message, bytes: &[u8]) -> Result<Map<String, Value>, Unreadabl
     Ok(object)
 }
 
-/// Whether a field of a message (`core.v1.Probe`) is a pointer, whose zero is not the same as none.
+/// Whether field `name` of a message such as `core.v1.Probe` is a Go pointer, so that zero differs from unset.
 pub(crate) fn keeps_zero(message: &str, name: &str) -> bool {
     MESSAGES.get(message).and_then(|message| find(message, name)).is_none_or(|it| it.keeps_zero)
 }
@@ -216,7 +214,7 @@ fn find(message: &'static Message, name: &str) -> Option<&'static Field> {
     })
 }
 
-/// Text, numbers and times that are as Go makes them; objects and lists never count as zero.
+/// Whether `value` is a Go zero value: null, `false`, 0 or an empty string. Objects and lists never are.
 pub(crate) fn is_zero(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => true,
@@ -314,7 +312,7 @@ fn int_or_text(bytes: &[u8]) -> Result<Value, Unreadable> {
     Ok(if is_text { text_value.into() } else { number_value.into() })
 }
 
-/// A field as it is on the wire.
+/// The undecoded value of a protobuf field.
 #[derive(Clone, Copy, Debug)]
 enum Wire<'a> {
     Number(u64),
@@ -332,7 +330,7 @@ impl<'a> Wire<'a> {
     fn number(self, field: &Field) -> Result<u64, Unreadable> {
         match self {
             Self::Number(number) => Ok(number),
-            // The value of a map entry that was left out.
+            // A map entry that omits its value has the value 0.
             Self::Bytes([]) => Ok(0),
             Self::Bytes(_) => Err(Unreadable::WrongWireType(2, field.name.to_owned())),
         }

@@ -1,23 +1,22 @@
-//! The query of a request URL.
+//! Parses the query string of a request and gives typed access to its parameters.
 //!
-//! Owns: percent-decoding and typed access to the parameters.
-//! Always holds: a parameter that is given empty reads as absent, as it does on a real server.
+//! Invariants: an empty parameter is treated as absent, as in kube-apiserver.
 
 use crate::api::{ApiError, Cause};
 
-/// What the server does with fields that the kind does not have.
+/// The `fieldValidation` option: how the API server handles unknown and duplicate fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum FieldValidation {
-    /// Drop them.
+    /// Drop unknown fields silently.
     Ignore,
-    /// Drop them and warn.
+    /// Drop unknown fields and return a warning.
     #[default]
     Warn,
-    /// Refuse the object.
+    /// Reject an object that has unknown or duplicate fields.
     Strict,
 }
 
-/// Decoded parameters, in the order given.
+/// The decoded parameters of a query string, in their original order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Query(Vec<(String, String)>);
 
@@ -38,18 +37,19 @@ impl Query {
         found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
     }
 
-    /// Whether a parameter is there, whatever it says.
+    /// Whether the parameter is present, even with an empty value.
     pub(crate) fn given(&self, name: &str) -> bool {
         self.0.iter().any(|(known, _)| known == name)
     }
 
-    /// Whether a switch is on. `?watch` alone means on, as does any value that is not a no.
+    /// Whether a boolean parameter is true. It is if present, as in `?watch`, unless its value is `false`, `False` or
+    /// `0`.
     pub(crate) fn flag(&self, name: &str) -> bool {
         let found = self.0.iter().find(|(known, _)| known == name);
         found.is_some_and(|(_, value)| !matches!(value.as_str(), "false" | "0" | "False"))
     }
 
-    /// A whole number, which may be below zero.
+    /// Parses the parameter `name` as a signed integer.
     pub(crate) fn number(&self, name: &str) -> Result<Option<i64>, ApiError> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {
@@ -60,7 +60,7 @@ impl Query {
         self.get(name).map(parse).transpose()
     }
 
-    /// A revision to compare with.
+    /// Parses the `resourceVersion` parameter as a store revision.
     pub(crate) fn revision(&self) -> Result<Option<u64>, ApiError> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {
@@ -72,7 +72,7 @@ impl Query {
         self.get("resourceVersion").map(parse).transpose()
     }
 
-    /// Whether nothing is to be stored; `options` names the parameters in a refusal.
+    /// Whether the request has `dryRun=All`. `options` is the kind to name in errors, such as `CreateOptions`.
     pub(crate) fn is_dry_run(&self, options: &str) -> Result<bool, ApiError> {
         match self.get("dryRun") {
             None => Ok(false),
@@ -99,7 +99,7 @@ impl Query {
     }
 }
 
-/// Decodes `%XX`; what is no valid escape stays as it is.
+/// Decodes `%XX` escapes. Invalid escapes are left unchanged.
 pub(crate) fn percent_decode(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

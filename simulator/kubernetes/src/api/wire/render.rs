@@ -1,7 +1,5 @@
-//! Objects, lists and watch events as text.
-//!
-//! Owns: what a single object, a list and an event look like in each form a client can ask for.
-//! Always holds: rendering changes nothing and needs no copy of the objects.
+//! Serializes objects, lists and watch events in the format that a client requested, without modifying or cloning the
+//! objects.
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -14,7 +12,7 @@ use super::{
 };
 use crate::{api::Resource, object::Meta};
 
-/// What a list says about itself.
+/// The `metadata` of a list response: `resourceVersion`, `continue` and `remainingItemCount`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ListMeta {
     pub(crate) revision: u64,
@@ -36,7 +34,7 @@ impl ListMeta {
     }
 }
 
-/// Renders the objects of one resource in one form.
+/// Serializes the objects of one resource in one response format.
 #[derive(Clone)]
 pub(crate) struct Renderer {
     pub(crate) form: Form,
@@ -77,12 +75,14 @@ impl Renderer {
                     metadata: meta.value(),
                     items,
                 };
-                serde_json::to_vec(&list).expect("a list of JSON values always has a text").into()
+                serde_json::to_vec(&list)
+                    .expect("a list of JSON values can always be serialized")
+                    .into()
             }
         }
     }
 
-    /// One line of a watch stream.
+    /// Serializes a watch event as one line of JSON.
     pub(crate) fn event(&self, now: Timestamp, verb: &str, object: &Value) -> Bytes {
         let mut line = format!("{{\"type\":\"{verb}\",\"object\":").into_bytes();
         line.extend_from_slice(&self.object(now, object));
@@ -131,7 +131,7 @@ struct WholeList<'a> {
     items: Vec<Item<'a>>,
 }
 
-/// An object in a list; typed lists leave out what the list's own kind says already.
+/// An object in a list response. Lists of built-in kinds omit each item's `apiVersion` and `kind`.
 struct Item<'a> {
     object: &'a Value,
     bare: bool,

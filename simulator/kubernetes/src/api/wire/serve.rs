@@ -1,8 +1,7 @@
-//! The server on a socket: a thin HTTP shell around the state machine.
+//! The HTTP server around the [`ApiServer`] state machine. It streams watches and writes one trace line per request.
 //!
-//! Owns: connections, bodies, the stream of a watch, and one trace line per request.
-//! Always holds: the state machine is locked for the moment of one request only; a broken
-//! connection or request ends itself and nothing else.
+//! Invariants: the state machine is locked for one request at a time, never while waiting. A failed connection or
+//! request does not affect others.
 
 use std::{convert::Infallible, fmt::Write, io, pin::Pin, sync::Arc};
 
@@ -35,8 +34,8 @@ struct Shell {
     trace: Trace,
 }
 
-/// Serves the API to all who connect, for as long as it is polled. All connections live in this
-/// one future, so they end with the task (and the host) that runs it.
+/// Serves the API on `listener` for as long as it is polled. All connections run inside this future, so they end with
+/// the task (and the simulated host) that runs it.
 pub async fn serve(
     api: Arc<Mutex<ApiServer>>,
     mut listener: Box<dyn Listener>,
@@ -69,7 +68,7 @@ async fn accept(shell: &Shell, listener: &mut dyn Listener) {
                             let shell = shell.clone();
                             async move { shell.answer(request).await }
                         });
-                        // A connection that breaks is the client's affair.
+                        // Connection errors affect only that client and are ignored.
                         let _ = http1::Builder::new()
                             .auto_date_header(false)
                             .serve_connection(TokioIo::new(stream), service)
@@ -88,8 +87,11 @@ async fn accept(shell: &Shell, listener: &mut dyn Listener) {
 }
 
 impl Shell {
+    /// Reads the request body, passes the request to the API server and builds the response.
+    ///
     /// # Errors
-    /// When the body breaks off: the real server ends such a connection without a word.
+    ///
+    /// Fails if the body is cut off. Like kube-apiserver, the server then closes the connection without a response.
     async fn answer(&self, request: http::Request<Incoming>) -> io::Result<Response<Body>> {
         let (head, body) = request.into_parts();
         let answer = match Limited::new(body, MAX_BODY).collect().await {
@@ -111,7 +113,7 @@ impl Shell {
         })
     }
 
-    /// Lets a request wait for as long as the server lets it.
+    /// Sleeps until the API server is ready to handle `request`.
     async fn wait(&self, request: &Request) {
         let arrived = self.clock.now();
         loop {
@@ -129,7 +131,7 @@ impl Shell {
         }
     }
 
-    /// Lets the server do what it has to do by itself, for as long as it is polled.
+    /// Runs the API server's own timed work, such as establishing CRDs, for as long as it is polled.
     async fn run_controllers(&self) {
         let mut due = self.api.lock().due();
         loop {

@@ -1,8 +1,6 @@
-//! Tables: what `kubectl get` shows.
+//! Builds the `Table` columns and rows that `kubectl get` prints. The columns of built-in kinds are defined in `kinds`.
 //!
-//! Owns: the form of a table, and what the columns of custom kinds hold; those of built-in ones are in `kinds`.
-//! Always holds: a row has one cell for each column.
-//! Deliberately does not know: HTTP, selectors, how wide a terminal is.
+//! Invariants: a row has one cell for each column.
 
 pub(crate) mod age;
 
@@ -16,12 +14,12 @@ use crate::{
     object::Meta,
 };
 
-/// Prints the objects of one resource.
+/// Produces the table columns and rows for one resource.
 #[derive(Clone)]
 pub(crate) enum Printer {
-    /// With the columns of a built-in kind.
+    /// Uses the columns of a built-in kind.
     BuiltIn(&'static Kind),
-    /// With the columns that a definition asks for, after the name.
+    /// Uses the name column followed by a CRD's `additionalPrinterColumns`.
     Custom(Arc<[Column]>),
 }
 
@@ -34,7 +32,7 @@ impl Printer {
         Self::Custom(columns.into())
     }
 
-    /// The header.
+    /// Returns the table's `columnDefinitions`.
     pub(crate) fn definitions(&self) -> Vec<Value> {
         let name = json!({
             "name": "Name", "type": "string", "format": "name", "priority": 0,
@@ -69,9 +67,9 @@ impl Printer {
         }
     }
 
-    /// One row.
+    /// Returns the cells of the table row for `object`.
     pub(crate) fn cells(&self, now: Timestamp, object: &Value) -> Vec<Value> {
-        // A bookmark has a revision and nothing else.
+        // A watch bookmark has only a `resourceVersion`, so its cells are empty.
         if object.name().is_empty() {
             return vec![Value::Null; self.definitions().len()];
         }
@@ -107,7 +105,7 @@ fn custom_cell(now: Timestamp, column: &Column, object: &Value) -> Value {
     }
 }
 
-/// The text of a field, or what stands for its absence.
+/// Returns `value` as a string, or `absent` if it is missing or empty.
 pub(crate) fn text_or<'a>(value: &'a Value, absent: &'a str) -> &'a str {
     value.as_str().filter(|text| !text.is_empty()).unwrap_or(absent)
 }
@@ -117,7 +115,7 @@ pub(crate) fn joined<'a>(texts: impl Iterator<Item = &'a str>, absent: &str) -> 
     if joined.is_empty() { absent.to_owned() } else { joined }
 }
 
-/// `a=b,c=d`, as selectors and labels are shown.
+/// Formats labels or a selector as `a=b,c=d`, or `<none>` if empty.
 pub(crate) fn pairs(map: &Value) -> String {
     let pairs = map.as_object().into_iter().flatten();
     let pairs = pairs.map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));

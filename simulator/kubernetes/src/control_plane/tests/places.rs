@@ -1,4 +1,4 @@
-//! Volumes that are somewhere, and machines that are gone.
+//! Tests of node-local and zonal volumes when a node is removed.
 
 use serde_json::json;
 
@@ -12,7 +12,7 @@ use crate::{
     controllers::object::Meta,
 };
 
-/// A cluster with a pod on `node-1` that has a volume there.
+/// Returns a cluster with a ready pod on `node-1` that uses a volume of the given topology.
 fn with_a_volume(volumes: Reach, control_plane: bool) -> World {
     let mut world = World::with(Options {
         seed: 7,
@@ -21,7 +21,7 @@ fn with_a_volume(volumes: Reach, control_plane: bool) -> World {
     });
     world.create(&PERSISTENT_VOLUME_CLAIMS, claim("data"));
     world.create(&PODS, user("solo", "data"));
-    world.until("it is ready", |world| world.ready("solo"));
+    world.until("the pod is ready", |world| world.ready("solo"));
     assert_eq!(world.get(&PODS, "solo").text("/spec/nodeName"), "node-1");
     world
 }
@@ -41,7 +41,7 @@ fn a_volume_on_a_machines_disk_goes_with_the_machine_and_rules_out_all_others() 
     assert!(world.find(&NODES, "node-1").is_none());
     assert_eq!(world.runtime.deleted_volumes, [volume]);
     assert!(!world.runtime.runs("solo"));
-    let took = world.until("its pod is cleared", |world| world.find(&PODS, "solo").is_none());
+    let took = world.until("the pod is deleted", |world| world.find(&PODS, "solo").is_none());
     assert!((39..=41).contains(&took.as_secs()), "{took:?}");
     world.create(&PODS, user("solo", "data"));
     world.run_seconds(5);
@@ -57,12 +57,12 @@ fn a_volume_on_a_machines_disk_goes_with_the_machine_and_rules_out_all_others() 
 fn a_volume_in_a_zone_waits_for_the_next_node_there() {
     let mut world = with_a_volume(Reach::Zone, false);
     remove(&mut world, "node-1");
-    world.until("its pod is cleared", |world| world.find(&PODS, "solo").is_none());
+    world.until("the pod is deleted", |world| world.find(&PODS, "solo").is_none());
     world.create(&PODS, user("solo", "data"));
     world.run_seconds(30);
     assert_eq!(world.get(&PODS, "solo").text("/spec/nodeName"), "");
     world.plane.replace_node(&mut world.api, world.now, "node-1");
-    world.until("it is ready", |world| world.ready("solo"));
+    world.until("the pod is ready", |world| world.ready("solo"));
     assert_eq!(world.get(&PODS, "solo").text("/spec/nodeName"), "node-4");
     assert!(world.runtime.deleted_volumes.is_empty());
 }
@@ -71,7 +71,7 @@ fn a_volume_in_a_zone_waits_for_the_next_node_there() {
 fn where_nothing_is_said_every_node_reaches_a_volume() {
     let mut world = with_a_volume(Reach::Everywhere, false);
     remove(&mut world, "node-1");
-    world.until("its pod is cleared", |world| world.find(&PODS, "solo").is_none());
+    world.until("the pod is deleted", |world| world.find(&PODS, "solo").is_none());
     world.create(&PODS, user("solo", "data"));
-    world.until("it is ready", |world| world.ready("solo"));
+    world.until("the pod is ready", |world| world.ready("solo"));
 }

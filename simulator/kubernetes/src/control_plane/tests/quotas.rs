@@ -1,4 +1,4 @@
-//! Sets in namespaces that have little room.
+//! Tests of StatefulSets and PVCs under ResourceQuotas and LimitRanges.
 
 use serde_json::json;
 
@@ -16,7 +16,7 @@ fn a_set_says_why_it_gets_no_pod_and_goes_on_when_there_is_room() {
     world.run_seconds(1);
     world.create_set(2, |_| {});
     let why = "create Pod demo-1 in StatefulSet demo failed error: pods \"demo-1\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=1, limited: pods=1";
-    world.until("a refusal", |world| world.has_event("demo", "FailedCreate", why));
+    world.until("a FailedCreate event", |world| world.has_event("demo", "FailedCreate", why));
     assert_eq!(world.names(&PODS), ["demo-0"]);
     world.edit(&RESOURCE_QUOTAS, "small", |quota| {
         quota["spec"]["hard"]["pods"] = "2".into();
@@ -38,7 +38,7 @@ fn a_set_says_why_it_gets_no_volume() {
     world.create(&LIMIT_RANGES, range);
     world.create_set(1, |_| {});
     let why = "create Claim data-demo-0 for Pod demo-0 in StatefulSet demo failed error: persistentvolumeclaims \"data-demo-0\" is forbidden: minimum storage usage per PersistentVolumeClaim is 1Ti, but request is 1Gi";
-    world.until("a refusal", |world| world.has_event("demo", "FailedCreate", why));
+    world.until("a FailedCreate event", |world| world.has_event("demo", "FailedCreate", why));
     assert!(world.names(&PERSISTENT_VOLUME_CLAIMS).is_empty());
 }
 

@@ -1,7 +1,6 @@
-//! Endpoints as they follow from a Service and its pods.
+//! Computes endpoint addresses, readiness, hostnames and ports from a Service and its pods.
 //!
-//! Owns: who is ready, under which host name, on which ports.
-//! Always holds: pods are listed by name, so that equal pods give equal lists.
+//! Invariants: the order is deterministic, so the same pods give the same lists.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::controllers::{object::Meta, pods};
 
-/// The endpoints of a slice: every pod with an address, also those that are not ready.
+/// Returns the `endpoints` of an EndpointSlice: every unfinished pod that has an IP, ready or not.
 pub(super) fn slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let publish_all = service["spec"]["publishNotReadyAddresses"] == true;
     let with_address = pods.iter().filter(|pod| !pods::is_finished(pod));
@@ -36,7 +35,7 @@ pub(super) fn slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value
         .collect()
 }
 
-/// The ports of a slice.
+/// Returns the `ports` of an EndpointSlice, with target ports resolved.
 pub(super) fn ports(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let first = pods.first().map(|pod| &**pod);
     service
@@ -50,7 +49,7 @@ pub(super) fn ports(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
         .collect()
 }
 
-/// The subsets of the older Endpoints: ready and other addresses with their ports.
+/// Returns the `subsets` of a legacy Endpoints object: ready and unready addresses, and their ports.
 pub(super) fn subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let publish_all = service["spec"]["publishNotReadyAddresses"] == true;
     let (mut ready, mut unready) = (BTreeMap::new(), BTreeMap::new());
@@ -98,7 +97,7 @@ fn reference(pod: &Value) -> Value {
     json!({"kind": "Pod", "namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()})
 }
 
-/// The name under which DNS knows the pod: only of pods that name this service as their subdomain.
+/// Returns the pod's DNS hostname, if its `subdomain` is the name of this Service.
 fn hostname<'a>(service: &Value, pod: &'a Value) -> Option<&'a str> {
     let hostname = pod.text("/spec/hostname");
     let ours = pod.text("/spec/subdomain") == service.name();

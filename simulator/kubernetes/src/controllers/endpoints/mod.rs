@@ -1,8 +1,7 @@
-//! Which pods stand behind a Service.
+//! Maintains the Endpoints and EndpointSlice of each Service that has a selector. A single slice holds all endpoints of
+//! a Service.
 //!
-//! Owns: Endpoints and EndpointSlices of Services that have a selector.
-//! Always holds: both say the same of the same pods; nothing is written when nothing changed.
-//! Deliberately does not know: DNS and connections. One slice holds all endpoints of a service.
+//! Invariants: both objects describe the same pods, and they are written only if they change.
 
 mod build;
 
@@ -28,7 +27,7 @@ const ENDPOINTS_MANAGER: (&str, &str) =
     ("endpoints.kubernetes.io/managed-by", "endpoint-controller");
 const HEADLESS: &str = "service.kubernetes.io/headless";
 
-/// Keeps the endpoints of every Service.
+/// The controller that keeps each Service's Endpoints and EndpointSlice up to date.
 #[derive(Debug, Default)]
 pub struct Endpoints;
 
@@ -87,7 +86,7 @@ fn selected(service: &Value, pod: &Value) -> bool {
         && selector::matches_all(&service["spec"]["selector"], &pod["metadata"]["labels"])
 }
 
-/// Whether a changed pod looks different from the point of view of services.
+/// Whether a pod change affects endpoints: creation, deletion, readiness, IP, phase or labels.
 fn matters(change: &Changed) -> bool {
     let Some(previous) = change.previous.as_ref().filter(|_| !change.deleted) else {
         return true;

@@ -1,7 +1,5 @@
-//! Node selectors, node affinity and pod (anti-)affinity.
-//!
-//! Owns: whether a node suits a pod by labels, and what the pods near it say to it.
-//! Always holds: required terms decide, preferred ones only weigh.
+//! Evaluates node selectors, node affinity, and pod affinity and anti-affinity. Required terms filter nodes, and
+//! preferred terms only score them.
 
 use std::sync::Arc;
 
@@ -12,13 +10,13 @@ use crate::controllers::{
     selector::{expression_holds, matches_all, selects},
 };
 
-/// A pod that is bound, with its node.
+/// A pod and the node that it is assigned to.
 pub(super) struct Placed {
     pub(super) pod: Arc<Value>,
     pub(super) node: Arc<Value>,
 }
 
-/// Whether the node has the labels that the pod demands.
+/// Whether the node satisfies the pod's `nodeSelector` and required node affinity.
 pub(super) fn suits(pod: &Value, node: &Value) -> bool {
     let labels = &node["metadata"]["labels"];
     let required =
@@ -27,7 +25,7 @@ pub(super) fn suits(pod: &Value, node: &Value) -> bool {
         && (required.is_null() || any_term(required, node))
 }
 
-/// Whether a node is one that a selector of terms means: all of a term, any of the terms.
+/// Whether the node matches all requirements of at least one of the selector's `nodeSelectorTerms`.
 pub(super) fn any_term(selector: &Value, node: &Value) -> bool {
     selector.items("/nodeSelectorTerms").iter().any(|term| term_holds(term, node))
 }
@@ -41,8 +39,8 @@ fn term_holds(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| expression_holds(expression, &fields))
 }
 
-/// The rules, of the pod and of those that are there, that keep it away from one of them: each with
-/// the node from whose domain it keeps the pod.
+/// Returns the required anti-affinity terms, in either direction, that match between `pod` and a placed pod. Each is
+/// paired with the node whose topology domain it excludes.
 pub(super) fn repelled<'a>(pod: &'a Value, placed: &'a [Placed]) -> Vec<(&'a Value, &'a Value)> {
     let own = required(pod, "podAntiAffinity");
     let by = |near: &'a Placed| {
@@ -55,22 +53,22 @@ pub(super) fn repelled<'a>(pod: &'a Value, placed: &'a [Placed]) -> Vec<(&'a Val
     placed.iter().flat_map(by).collect()
 }
 
-/// Whether none of the rules keeps the pod from this node.
+/// Whether `node` is outside every topology domain that the anti-affinity terms exclude.
 pub(super) fn apart(node: &Value, repelled: &[(&Value, &Value)]) -> bool {
     !repelled.iter().any(|(term, place)| same_domain(term, node, place))
 }
 
-/// Whether the pods that the pod demands to be near are near.
+/// Whether `node` satisfies the pod's required pod affinity.
 pub(super) fn together(pod: &Value, node: &Value, placed: &[Placed]) -> bool {
     required(pod, "podAffinity").iter().all(|term| {
         let mut meant_pods = placed.iter().filter(|near| meant(term, pod, &near.pod)).peekable();
-        // The first of a group that wants to be with itself may go anywhere.
+        // If no pod matches yet and the pod matches its own term, any node is allowed.
         let first = meant_pods.peek().is_none() && meant(term, pod, pod);
         first || meant_pods.any(|near| same_domain(term, node, &near.node))
     })
 }
 
-/// How much the pod would like to be here, by its preferred terms.
+/// Scores `node` by the weights of the pod's preferred affinity and anti-affinity terms.
 pub(super) fn preference(pod: &Value, node: &Value, placed: &[Placed]) -> i64 {
     let affinity = &pod["spec"]["affinity"];
     let preferred = |kind: &str| {
@@ -99,7 +97,7 @@ fn required<'a>(pod: &'a Value, kind: &str) -> &'a [Value] {
     pod["spec"]["affinity"][kind].items("/requiredDuringSchedulingIgnoredDuringExecution")
 }
 
-/// Whether a term of the pod `of` means the pod `other`.
+/// Whether an affinity term of the pod `of` selects the pod `other`, by namespace and labels.
 fn meant(term: &Value, of: &Value, other: &Value) -> bool {
     let listed = term.items("/namespaces");
     let all = term["namespaceSelector"].as_object().is_some_and(serde_json::Map::is_empty);

@@ -1,10 +1,7 @@
-//! The scheduler: a node for every pod.
+//! The scheduler: binds each pod to a node, or reports why it is unschedulable.
 //!
-//! Owns: which node a pod gets, and saying why it gets none.
-//! Always holds: the choice follows from the stored objects; of equal nodes the one with fewer pods
-//! wins, then the first by name.
-//! Deliberately does not know: kubelets. Preemption, priorities, topology spread constraints and
-//! storage capacity are not modelled.
+//! The choice depends only on stored objects. Ties go to the node with fewer pods, then to the first by name.
+//! Preemption, priorities, topology spread constraints and storage capacity are not modelled.
 
 mod affinity;
 mod fit;
@@ -30,12 +27,12 @@ use crate::api::{
     resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES},
 };
 
-/// Annotation by which the scheduler tells where a volume will be needed.
+/// The PVC annotation in which the scheduler names the node to provision the volume for.
 pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
-/// A pod that did not fit is looked at again after 1 s at the earliest, later after up to 10 s.
+/// The maximum backoff, in seconds, before an unschedulable pod is retried. The backoff starts at 1 s.
 const MOST_BACKOFF: i64 = 10;
 
-/// Puts pods on nodes. It remembers how often a pod did not fit.
+/// The simulated `kube-scheduler`. It counts each pod's failed attempts for backoff.
 #[derive(Debug, Default)]
 pub struct Scheduler {
     misfits: BTreeMap<String, (Timestamp, u32)>,
@@ -51,7 +48,7 @@ impl Controller for Scheduler {
         if change.is_of(&PODS) {
             let waits = pods::node(object).is_none() && !change.deleted;
             if waits {
-                // The scheduler's own note on the pod is no reason to look again.
+                // Ignore status-only updates, such as the scheduler's own `PodScheduled` condition.
                 let noted = change.previous.as_ref().is_some_and(|previous| {
                     previous["spec"] == object["spec"]
                         && previous["metadata"]["labels"] == object["metadata"]["labels"]
@@ -97,14 +94,14 @@ impl Controller for Scheduler {
     }
 }
 
-/// Pods that wait for a node.
+/// Returns the keys of unfinished pods that have no node.
 fn waiting(api: &ApiServer) -> Vec<Key> {
     let all = api.list(&PODS, None);
     let waits = |pod: &&Arc<Value>| pods::node(pod).is_none() && !pods::is_finished(pod);
     all.iter().filter(waits).map(|pod| Key::of(pod)).collect()
 }
 
-/// A node, and the claims that still need a volume there.
+/// The node chosen for a pod, and the pod's PVCs that still need a volume there.
 struct Choice {
     node: String,
     unbound: Vec<Arc<Value>>,
@@ -150,7 +147,7 @@ fn choose(cluster: &Cluster, pod: &Value) -> Result<Choice, String> {
     Ok(Choice { node: node.to_owned(), unbound: claims.unbound })
 }
 
-/// The pods that have a node, and those that wait on one for their volumes.
+/// Returns the unfinished pods, except `but`, that are bound to a node or waiting for volumes on one.
 fn placed(cluster: &Cluster, nodes: &[Arc<Value>], but: &Value) -> Vec<Placed> {
     let by_name: BTreeMap<&str, &Arc<Value>> =
         nodes.iter().map(|node| (node.name(), node)).collect();
@@ -166,7 +163,7 @@ fn placed(cluster: &Cluster, nodes: &[Arc<Value>], but: &Value) -> Vec<Placed> {
         .collect()
 }
 
-/// The node on which the volumes of a pod are being made.
+/// Returns the node for which the pod's volumes are being provisioned.
 fn awaited(cluster: &Cluster, pod: &Value) -> Option<String> {
     pods::claims(pod).find_map(|name| {
         let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name)?;
@@ -175,7 +172,7 @@ fn awaited(cluster: &Cluster, pod: &Value) -> Option<String> {
     })
 }
 
-/// Binds the pod, or first has its volumes made where it will run.
+/// Binds the pod, or first annotates its unbound PVCs so that volumes are provisioned on the chosen node.
 fn place(cluster: &mut Cluster, pod: &Value, choice: &Choice) -> Result<Again, ApiError> {
     if choice.unbound.is_empty() {
         bind(cluster, pod, &choice.node)?;

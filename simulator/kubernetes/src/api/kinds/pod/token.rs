@@ -1,8 +1,6 @@
-//! The volume with a token that admission gives to a pod.
+//! The service account token volume that admission adds to a pod.
 //!
-//! Owns: the volume, and where containers see it.
-//! Always holds: a container that has something at that path keeps it.
-//! Deliberately does not know: who wants a token, and what is in one.
+//! Invariants: a container that already has a mount at the token path keeps it.
 
 use rand::rngs::SmallRng;
 use serde_json::{Map, Value, json};
@@ -14,7 +12,8 @@ use crate::api::{
 
 const PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Adds the volume, unless every container has another at its path.
+/// Adds the token volume and mounts it in every container that has no mount at the token path. If all have one, no
+/// volume is added.
 pub(super) fn mount(spec: &mut Map<String, Value>, rng: &mut SmallRng) {
     let name = names::generated("kube-api-access-", rng);
     let mut mounted = false;

@@ -1,18 +1,17 @@
-//! How long ago something was, as a person reads it.
+//! Formats ages as `kubectl` does: `59s`, `2m3s`, `47h`, `3d4h`.
 //!
-//! Owns: the rounding that `kubectl` users know (`59s`, `2m3s`, `47h`, `3d4h`).
-//! Always holds: a time in the future, by clock skew, reads as `0s`.
+//! A time one second in the future (clock skew) is shown as `0s`, and a later one as `<invalid>`.
 
 use jiff::Timestamp;
 use serde_json::Value;
 
-/// The age of an object.
+/// Returns the "Age" table cell of an object.
 pub(crate) fn of(now: Timestamp, object: &Value) -> Value {
     let created = object["metadata"]["creationTimestamp"].as_str();
     created.map_or("<unknown>".into(), |time| since(now, time).into())
 }
 
-/// The time since a moment given as text.
+/// Formats the time elapsed since an RFC 3339 timestamp.
 pub(crate) fn since(now: Timestamp, time: &str) -> String {
     match time.parse::<Timestamp>() {
         Ok(at) => duration(now.duration_since(at).as_secs()),
@@ -20,7 +19,7 @@ pub(crate) fn since(now: Timestamp, time: &str) -> String {
     }
 }
 
-/// A duration in at most two units.
+/// Formats a duration with at most two units, such as `3m5s`.
 pub(crate) fn duration(seconds: i64) -> String {
     let (minutes, hours) = (seconds / 60, seconds / 3600);
     let two = |big: i64, unit: char, small: i64, part: char| match small {
