@@ -1,11 +1,9 @@
-//! Cluster DNS: the names of services and of the pods behind them.
+//! Cluster DNS: records derived from Services and EndpointSlices, with propagation delay and caching.
 //!
-//! Owns: records derived from Services and EndpointSlices, the time until a change is answered
-//! with, and caches.
-//! Always holds: records change in the order in which the objects did; a name that no Service has
-//! is not found.
-//! Deliberately does not know: who asks. Search lists are a resolver's business: besides full names
-//! `svc.ns.svc` and `svc.ns` are understood, a bare service name is not.
+//! Invariants: records change in the same order as the objects. A name without a Service is not found.
+//!
+//! Search lists are not modelled. Full names, `<service>.<namespace>.svc` and `<service>.<namespace>` resolve; a bare
+//! service name does not.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -29,7 +27,7 @@ use super::{
     },
 };
 
-/// One object as DNS needs it.
+/// A change to the DNS data of one Service or EndpointSlice. `None` removes the data.
 #[derive(Clone, Debug)]
 enum Record {
     Service(Key, Option<Service>),
@@ -38,9 +36,9 @@ enum Record {
 
 #[derive(Clone, Debug)]
 enum Service {
-    /// One address in front of all.
+    /// A Service that resolves to its cluster IP.
     Cluster(IpAddr),
-    /// The addresses of the pods.
+    /// A headless Service, which resolves to the addresses of its pods.
     Headless,
 }
 
@@ -56,7 +54,7 @@ struct Cached {
     answer: Vec<IpAddr>,
 }
 
-/// All names of a cluster, as its DNS servers know them at each time.
+/// The cluster's DNS zone, including its cache and the changes that have not propagated yet.
 #[derive(Debug)]
 pub struct Zone {
     ttl: SignedDuration,
@@ -69,7 +67,7 @@ pub struct Zone {
 }
 
 impl Zone {
-    /// A zone without names.
+    /// Creates an empty zone.
     #[must_use]
     pub fn new(timings: &Timings) -> Self {
         Self {
@@ -83,13 +81,13 @@ impl Zone {
         }
     }
 
-    /// Whether a change has anything to do with names.
+    /// Whether a change affects DNS, that is, concerns a Service or an EndpointSlice.
     #[must_use]
     pub fn concerns(change: &Changed) -> bool {
         change.is_of(&SERVICES) || change.is_of(&ENDPOINT_SLICES)
     }
 
-    /// Takes note of a change that will be answered with from `at` on.
+    /// Queues a change, which becomes visible to lookups at time `at`.
     pub fn observe(&mut self, change: &Changed, now: Timestamp, at: Timestamp) {
         self.apply(now);
         let key = Key::of(&change.object);
@@ -104,7 +102,7 @@ impl Zone {
         self.coming.push_back((at, record));
     }
 
-    /// The addresses behind a name at this time.
+    /// Resolves a name at time `now`. Returns no addresses if the name does not exist.
     pub fn lookup(&mut self, name: &str, now: Timestamp) -> Vec<IpAddr> {
         self.apply(now);
         let name = name.trim_end_matches('.').to_ascii_lowercase();
@@ -113,7 +111,7 @@ impl Zone {
         }
         let mut answer = self.answer(&name);
         if !answer.is_empty() {
-            // Servers hand the addresses out in turn.
+            // DNS servers rotate the addresses round-robin.
             let first = self.asked % answer.len();
             answer.rotate_left(first);
             self.asked += 1;
@@ -126,7 +124,7 @@ impl Zone {
         answer
     }
 
-    /// Every name without its domain, and the pods behind it.
+    /// Returns the endpoint addresses behind each DNS name, without the cluster domain.
     pub fn names(&mut self, now: Timestamp) -> BTreeMap<String, BTreeSet<IpAddr>> {
         self.apply(now);
         let mut names: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
@@ -217,7 +215,7 @@ fn slice(object: &Value) -> Option<Slice> {
     Some(Slice { service: Key::new(object.namespace(), service), endpoints })
 }
 
-/// A zone that is asked as time goes by.
+/// A resolver that queries a shared [`Zone`] at the clock's current time.
 #[derive(Clone, Debug)]
 pub struct ClusterDns {
     zone: Arc<Mutex<Zone>>,
@@ -225,7 +223,6 @@ pub struct ClusterDns {
 }
 
 impl ClusterDns {
-    /// The resolver of a zone.
     #[must_use]
     pub fn new(zone: Arc<Mutex<Zone>>, clock: Clock) -> Self {
         Self { zone, clock }

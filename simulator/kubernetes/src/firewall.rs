@@ -1,8 +1,7 @@
-//! NetworkPolicies, as a network has them that heeds them.
+//! Enforces the ingress rules of NetworkPolicies on new connections.
 //!
-//! Owns: who may open a connection to which port of a pod.
-//! Always holds: a pod that no policy selects is open to everybody. What is connected stays connected.
-//! Deliberately does not know: streams, and what pods send: policies for egress are not modelled.
+//! A pod that no policy selects accepts all connections, and established connections are never closed. Egress policies
+//! are not modelled.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +22,7 @@ use super::{
     },
 };
 
-/// What the nodes know of pods and policies.
+/// Evaluates NetworkPolicies against a cache of pods, namespaces and nodes.
 #[derive(Debug, Default)]
 pub struct Firewall {
     pods: BTreeMap<Key, Arc<Value>>,
@@ -48,7 +47,7 @@ impl Firewall {
         self.workloads.insert(ip, Arc::new(pod));
     }
 
-    /// Takes note of a change.
+    /// Updates the cache with a change to a pod, namespace or NetworkPolicy.
     pub fn observe(&mut self, change: &Changed) {
         let known = if change.is_of(&PODS) {
             &mut self.pods
@@ -67,7 +66,7 @@ impl Firewall {
         }
     }
 
-    /// Whether a connection may be opened.
+    /// Whether the NetworkPolicies allow a new connection from `from` to `to`.
     #[must_use]
     pub fn admits(&self, from: IpAddr, to: SocketAddr) -> bool {
         if self.policies.is_empty() || from == to.ip() {
@@ -142,7 +141,7 @@ fn has_port(rule: &Value, port: u16) -> bool {
     ports.is_empty() || ports.iter().any(covers)
 }
 
-/// Whether an address is in a block such as `10.0.0.0/8`.
+/// Whether an address is in a CIDR block such as `10.0.0.0/8`.
 fn lies_in(ip: IpAddr, block: &str) -> bool {
     let Some((network, length)) = block.split_once('/') else {
         return false;
@@ -234,7 +233,7 @@ mod tests {
         assert!(admits(OTHER_MEMBER, MEMBER, 2380));
         assert!(!admits(OTHER_MEMBER, MEMBER, 2381));
         assert!(admits(MEMBER, MEMBER, 2381), "itself");
-        assert!(admits(MEMBER, STRANGER, 2380), "nobody selects it");
+        assert!(admits(MEMBER, STRANGER, 2380), "no policy selects this pod");
     }
 
     #[test]

@@ -1,6 +1,6 @@
-//! A simulated Kubernetes: API server, controllers, kubelets.
+//! A simulated Kubernetes: API server, controllers and kubelets.
 //!
-//! Deliberately does not know: etcd; the kubelet starts containers through [`runtime`].
+//! This crate does not depend on etcd; kubelets start containers through [`runtime`].
 
 pub mod api;
 pub mod control_plane;

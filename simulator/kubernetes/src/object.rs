@@ -1,9 +1,5 @@
-//! Reading what every Kubernetes object says about itself.
-//!
-//! Owns: access to metadata, owner references and conditions of objects kept as JSON.
-//! Always holds: nothing here changes an object that it was not given to change; what is missing
-//! reads as empty.
-//! Deliberately does not know: the store, or any kind in particular.
+//! Accessors for the metadata, owner references and conditions of Kubernetes objects stored as JSON. Missing fields
+//! read as empty.
 
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
@@ -11,23 +7,21 @@ use serde_json::{Map, Value, json};
 use crate::api::condition;
 pub use crate::api::condition::set as set_condition;
 
-/// Names one object of a resource.
+/// The namespace and name that identify an object within its resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
-    /// Namespace; empty for what lives in none.
+    /// The namespace, or an empty string for a cluster-scoped object.
     pub namespace: String,
-    /// Name.
     pub name: String,
 }
 
 impl Key {
-    /// The key of an object.
+    /// Creates the key from an object's metadata.
     #[must_use]
     pub fn of(object: &Value) -> Self {
         Self::new(object.namespace(), object.name())
     }
 
-    /// A key from its parts.
     #[must_use]
     pub fn new(namespace: &str, name: &str) -> Self {
         Self { namespace: namespace.to_owned(), name: name.to_owned() }
@@ -47,59 +41,58 @@ impl std::fmt::Display for Key {
 /// One entry of `metadata.ownerReferences`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
-    /// `group/version`.
+    /// The owner's `group/version`.
     pub api_version: String,
-    /// Kind.
     pub kind: String,
-    /// Name, in the namespace of the dependent or in none.
+    /// The owner's name. The owner is in the dependent's namespace or is cluster-scoped.
     pub name: String,
-    /// UID: the owner is this incarnation and no other.
+    /// The owner's UID, which distinguishes it from a recreated object of the same name.
     pub uid: String,
-    /// Whether it is the one that manages the dependent.
+    /// Whether this owner is the dependent's managing controller.
     pub controller: bool,
-    /// Whether it waits for the dependent when it is deleted in the foreground.
+    /// Whether foreground deletion of the owner waits for the dependent (`blockOwnerDeletion`).
     pub blocks_deletion: bool,
 }
 
-/// What every object can be asked.
+/// Metadata and field accessors for a Kubernetes object in JSON form.
 pub trait Meta {
-    /// `metadata.name`.
+    /// Returns `metadata.name`.
     fn name(&self) -> &str;
-    /// `metadata.namespace`.
+    /// Returns `metadata.namespace`.
     fn namespace(&self) -> &str;
-    /// `metadata.uid`.
+    /// Returns `metadata.uid`.
     fn uid(&self) -> &str;
-    /// `metadata.resourceVersion`.
+    /// Returns `metadata.resourceVersion`.
     fn resource_version(&self) -> &str;
-    /// `metadata.generation`; 0 when absent.
+    /// Returns `metadata.generation`, or 0 if it is absent.
     fn generation(&self) -> i64;
-    /// `metadata.finalizers`.
+    /// Returns `metadata.finalizers`.
     fn finalizers(&self) -> Vec<&str>;
-    /// One label.
+    /// Returns the value of the label `key`.
     fn label(&self, key: &str) -> Option<&str>;
-    /// One annotation.
+    /// Returns the value of the annotation `key`.
     fn annotation(&self, key: &str) -> Option<&str>;
-    /// `metadata.creationTimestamp`.
+    /// Returns `metadata.creationTimestamp`.
     fn created_at(&self) -> Option<Timestamp>;
-    /// Whether a deletion has begun.
+    /// Whether `metadata.deletionTimestamp` is set.
     fn is_terminating(&self) -> bool;
-    /// `metadata.deletionTimestamp`; for pods the moment when the grace period ends.
+    /// Returns `metadata.deletionTimestamp`, which for a pod is the end of its grace period.
     fn deletion_time(&self) -> Option<Timestamp>;
-    /// Whether `metadata.finalizers` has this one.
+    /// Whether `metadata.finalizers` contains `finalizer`.
     fn has_finalizer(&self, finalizer: &str) -> bool;
-    /// The owners.
+    /// Returns `metadata.ownerReferences`.
     fn owners(&self) -> Vec<Owner>;
-    /// The owner that manages the object.
+    /// Returns the owner reference that has `controller: true`.
     fn controller(&self) -> Option<Owner>;
-    /// The UID of that owner.
+    /// Returns the UID of the object's controlling owner.
     fn controller_uid(&self) -> Option<&str>;
-    /// The status of one condition: `True`, `False` or `Unknown`.
+    /// Returns the status condition of type `kind`.
     fn condition(&self, kind: &str) -> Option<&Value>;
-    /// Whether a condition is there and `True`.
+    /// Whether the condition of type `kind` exists and is `True`.
     fn condition_is_true(&self, kind: &str) -> bool;
-    /// A list field; empty when absent.
+    /// Returns the array at a JSON pointer, or an empty slice if it is absent.
     fn items(&self, pointer: &str) -> &[Value];
-    /// A text field; empty when absent.
+    /// Returns the string at a JSON pointer, or an empty string if it is absent.
     fn text(&self, pointer: &str) -> &str;
 }
 
@@ -193,19 +186,19 @@ impl Meta for Value {
     }
 }
 
-/// A time as objects carry it: whole seconds.
+/// Formats a time as a Kubernetes timestamp: RFC 3339 in whole seconds.
 #[must_use]
 pub fn stamp(at: Timestamp) -> Value {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into()
 }
 
-/// Reads a time that an object carries.
+/// Parses a Kubernetes timestamp from a JSON string.
 #[must_use]
 pub fn time_at(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()
 }
 
-/// The owner reference of the one that manages a new object.
+/// Builds an owner reference that marks `owner` as the controller.
 #[must_use]
 pub fn controller_reference(api_version: &str, kind: &str, owner: &Value) -> Value {
     json!({
@@ -239,7 +232,7 @@ pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
     }
 }
 
-/// The object behind a path of fields, made on the way when it is not there.
+/// Returns the JSON object at `path`, creating it and its parents if they are missing.
 pub fn object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String, Value> {
     let mut here = value;
     for field in path {
@@ -248,7 +241,7 @@ pub fn object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String,
     if !here.is_object() {
         *here = Value::Object(Map::new());
     }
-    here.as_object_mut().expect("it was made an object one line above")
+    here.as_object_mut().expect("the value was just set to an object")
 }
 
 #[cfg(test)]

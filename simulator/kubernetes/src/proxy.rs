@@ -1,9 +1,7 @@
-//! Service addresses: which pod a connection to one ends up at.
+//! A simulated kube-proxy, which routes connections for a Service's cluster IP to its ready endpoints in round-robin
+//! order.
 //!
-//! Owns: the ports of services and the ready endpoints behind them, as every node knows them.
-//! Always holds: connections go round all endpoints in turn; nothing is remembered of a connection.
-//! Deliberately does not know: streams. Node ports, load balancers and session affinity are not
-//! modelled; only cluster addresses lead anywhere.
+//! Node ports, load balancers and session affinity are not modelled.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -18,21 +16,21 @@ use super::{
     controllers::object::{Key, Meta},
 };
 
-/// Where a connection goes.
+/// The routing decision for a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// The address belongs to no service: connect to it as it is.
+    /// The address is not a Service's cluster IP; connect to it directly.
     Direct,
-    /// Nobody is behind the service, or it has no such port: the connection is refused.
+    /// Refuse the connection: the Service has no such port or no ready endpoints.
     Refused,
-    /// To this endpoint.
+    /// Forward the connection to this endpoint.
     To(SocketAddr),
 }
 
 #[derive(Clone, Debug)]
 struct Service {
     ip: IpAddr,
-    /// Port to its name.
+    /// Port names by port number.
     ports: BTreeMap<u16, String>,
 }
 
@@ -40,7 +38,7 @@ struct Service {
 struct Slice {
     service: Key,
     ips: Vec<IpAddr>,
-    /// Name to port.
+    /// Port numbers by port name.
     ports: BTreeMap<String, u16>,
 }
 
@@ -50,7 +48,7 @@ enum Update {
     Slice(Key, Option<Slice>),
 }
 
-/// What the nodes know of services.
+/// The Service routing table that all nodes share.
 #[derive(Debug, Default)]
 pub struct Proxy {
     services: BTreeMap<Key, Service>,
@@ -60,7 +58,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Takes note of a changed Service or EndpointSlice that the nodes follow from `at` on.
+    /// Queues a Service or EndpointSlice change, which affects routing from time `at`.
     pub fn observe(&mut self, change: &Changed, now: Timestamp, at: Timestamp) {
         self.apply(now);
         let key = Key::of(&change.object);
@@ -74,7 +72,7 @@ impl Proxy {
         self.coming.push_back((at, update));
     }
 
-    /// Where a new connection to this address goes.
+    /// Routes a new connection to the given address and port.
     pub fn route(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Route {
         self.apply(now);
         let found = self.services.iter().find(|(_, service)| service.ip == ip);
@@ -100,7 +98,7 @@ impl Proxy {
         endpoints.into_iter().nth(index).map_or(Route::Refused, Route::To)
     }
 
-    /// The endpoint for a new connection to this address, if it is a service's that has one.
+    /// Picks the endpoint for a new connection, or returns `None` if no Service serves the address.
     pub fn backend(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
         match self.route(ip, port, now) {
             Route::To(endpoint) => Some(endpoint),

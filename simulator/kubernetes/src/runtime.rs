@@ -1,10 +1,8 @@
-//! What the kubelet asks of whatever runs containers.
+//! The interface between the simulated kubelet and the container runtime, which runs either simulated etcd members or
+//! real etcd processes.
 //!
-//! Owns: the seam between the simulated kubelet and the processes behind it, which are simulated
-//! etcd members in one world and real etcd processes in another.
-//! Always holds: every call returns at once; what happens later is polled with
-//! [`ContainerRuntime::observe`] and announced through the wake-up the runtime was built with.
-//! Deliberately does not know: probes' thresholds, restart policies, back-off: those are the kubelet's.
+//! Invariants: no call blocks. Later events are polled with [`ContainerRuntime::observe`] and signalled through the
+//! waker that the runtime was built with. Probe thresholds, restart policies and back-off belong to the kubelet.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -13,39 +11,37 @@ use jiff::Timestamp;
 /// The network identity and placement of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sandbox {
-    /// Namespace of the pod.
     pub namespace: String,
-    /// Name of the pod.
     pub name: String,
-    /// UID of the pod: another incarnation of the same name is another sandbox.
+    /// The pod's UID. A recreated pod of the same name gets a new sandbox.
     pub uid: String,
     /// Host name inside the pod.
     pub hostname: String,
-    /// Full DNS name of a pod that has a subdomain. The kubelet writes it into the pod's hosts file,
-    /// so that the pod itself finds it before DNS knows.
+    /// The FQDN of a pod that has a subdomain. The kubelet writes it to the pod's hosts file, so the pod can resolve
+    /// its own name before DNS does.
     pub full_name: Option<String>,
     /// Node that the pod runs on.
     pub node: String,
 }
 
-/// What a mounted folder holds.
+/// The contents of a mounted volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Volume {
-    /// Files of a ConfigMap or Secret: name to content.
+    /// The files of a ConfigMap or Secret, by file name.
     Files(BTreeMap<String, Vec<u8>>),
     /// A persistent volume; lives until [`ContainerRuntime::delete_volume`].
     Persistent {
-        /// Name of the PersistentVolume; where a folder of it is mounted, a slash and that folder follow.
+        /// The name of the PersistentVolume, followed by `/<subPath>` if a subdirectory is mounted.
         volume: String,
     },
-    /// A folder that lives as long as the pod.
+    /// An `emptyDir` volume, which lives as long as the pod.
     Scratch,
 }
 
 /// One container to start, with every `$(VAR)` already expanded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Container {
-    /// Name in the pod.
+    /// The container's name within the pod.
     pub name: String,
     /// Image reference.
     pub image: String,
@@ -53,9 +49,9 @@ pub struct Container {
     pub command: Vec<String>,
     /// Arguments after the entry point.
     pub args: Vec<String>,
-    /// Environment.
+    /// Environment variables.
     pub env: BTreeMap<String, String>,
-    /// Mount path to volume.
+    /// Mounted volumes, by mount path.
     pub mounts: BTreeMap<String, Volume>,
 }
 
@@ -66,53 +62,51 @@ pub struct ContainerId(pub u64);
 /// An HTTP GET probe against a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpProbe {
-    /// Port in the pod.
+    /// The pod port to probe.
     pub port: u16,
-    /// Path with query; empty where it is enough that somebody listens.
+    /// The request path and query. Empty for a probe that only opens a TCP connection.
     pub path: String,
     /// Seconds until the attempt counts as failed.
     pub timeout_seconds: u32,
 }
 
 impl HttpProbe {
-    /// Whether it ends with the connection, as one by `tcpSocket` does. That counts as status 200.
+    /// Whether the probe only opens a connection, like `tcpSocket`. Success is reported as status 200.
     #[must_use]
     pub fn only_connects(&self) -> bool {
         self.path.is_empty()
     }
 }
 
-/// Why a container could not be started, as the kubelet would put it in `waiting.reason`.
+/// A failure to start a container or sandbox, reported in the container's `waiting` state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}: {message}")]
 pub struct StartFailed {
-    /// For example `ErrImagePull`, `CreateContainerError`.
+    /// The reason code, such as `ErrImagePull` or `CreateContainerError`.
     pub reason: String,
-    /// For people.
+    /// A human-readable explanation.
     pub message: String,
 }
 
-/// Something that happened in a container since the last look.
+/// An event that the container runtime reports to the kubelet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Observation {
     /// The container's process ended.
     Exited {
-        /// Which container.
         container: ContainerId,
         /// Exit code; 128 + signal when killed.
         code: i32,
-        /// Whether the kernel killed it because it wanted more memory than its limit.
+        /// Whether the kernel killed the process for exceeding its memory limit.
         out_of_memory: bool,
-        /// When.
+        /// The time of the exit.
         at: Timestamp,
     },
-    /// A probe came to an end.
+    /// A probe attempt finished.
     Probed {
-        /// Which container.
         container: ContainerId,
         /// The token given to [`ContainerRuntime::probe`].
         token: u64,
-        /// HTTP status, or why there was none (refused, timed out).
+        /// The HTTP status code, or the error if there was no response (connection refused, timeout).
         result: Result<u16, String>,
     },
 }
@@ -120,7 +114,7 @@ pub enum Observation {
 /// Signals that a kubelet sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
-    /// SIGTERM: please stop.
+    /// SIGTERM, which requests a graceful shutdown.
     Terminate,
     /// SIGKILL.
     Kill,
@@ -128,13 +122,14 @@ pub enum Signal {
 
 /// Runs containers for the simulated kubelets.
 pub trait ContainerRuntime: Send {
-    /// Makes the pod's network and returns its address.
+    /// Creates the pod's network and returns its IP address.
     ///
     /// # Errors
-    /// When no address is free.
+    ///
+    /// Fails if no address is free.
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed>;
 
-    /// Tears the pod's network down; its containers must have ended. Scratch volumes go with it.
+    /// Removes the pod's network and scratch volumes. The pod's containers must have exited.
     fn remove_sandbox(&mut self, pod_uid: &str);
 
     /// Starts a container in the pod.
@@ -151,23 +146,23 @@ pub trait ContainerRuntime: Send {
         files: &BTreeMap<String, Vec<u8>>,
     );
 
-    /// Sends a signal; the exit arrives as an [`Observation`].
+    /// Sends a signal to a container. The exit is reported later as a [`RuntimeEvent`].
     fn signal(&mut self, container: ContainerId, signal: Signal);
 
-    /// Starts one probe attempt; its result arrives as an [`Observation`] with the same token.
+    /// Starts a probe attempt. The result is reported as a [`RuntimeEvent`] with the same token.
     fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64);
 
-    /// What happened since the last call, in order.
+    /// Returns the events since the last call, in order.
     fn observe(&mut self) -> Vec<Observation>;
 
     /// The last lines that a container printed, for `kubectl logs`.
     fn logs(&self, container: ContainerId) -> Vec<String>;
 
-    /// What a container wrote to `/dev/termination-log`.
+    /// Returns the contents of a container's `/dev/termination-log`.
     fn last_words(&self, _container: ContainerId) -> String {
         String::new()
     }
 
-    /// Throws a persistent volume's content away.
+    /// Deletes the data of a persistent volume.
     fn delete_volume(&mut self, volume: &str);
 }

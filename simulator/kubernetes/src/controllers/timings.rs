@@ -1,23 +1,21 @@
-//! How long the parts of a cluster take to react.
+//! Latencies and periods of the simulated control plane.
 //!
-//! Owns: every delay of the simulated control plane, with where its default comes from.
-//! Always holds: a delay is drawn from the plane's own seeded stream, so the same seed gives the
-//! same cluster.
+//! Invariants: delays are drawn from the control plane's own seeded RNG, so runs are reproducible.
 
 use jiff::SignedDuration;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 
-/// A delay between two bounds.
+/// A range from which random delays are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delay {
-    /// At least this.
+    /// The minimum delay.
     pub least: SignedDuration,
-    /// At most this.
+    /// The maximum delay, inclusive.
     pub most: SignedDuration,
 }
 
 impl Delay {
-    /// A delay between two numbers of milliseconds.
+    /// Creates a delay range from bounds in milliseconds.
     #[must_use]
     pub const fn millis(least: i64, most: i64) -> Self {
         Self { least: SignedDuration::from_millis(least), most: SignedDuration::from_millis(most) }
@@ -27,51 +25,51 @@ impl Delay {
     pub const NONE: Self = Self::millis(0, 0);
 }
 
-/// Every delay of the control plane. The defaults are those of a quiet three-node cluster of
-/// Kubernetes 1.34, where a pod runs about a second after it was created.
+/// All delays of the control plane. The defaults match an idle three-node Kubernetes 1.34 cluster, where a pod runs
+/// about a second after its creation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timings {
-    /// From a change until a controller has looked at it: one watch event and one queue.
+    /// Delay from an object change until a controller reconciles it (watch event plus work queue).
     pub controller: Delay,
-    /// From a changed Certificate until cert-manager has signed it.
+    /// Delay from a Certificate change until cert-manager has issued the certificate.
     pub signing: Delay,
-    /// From a pod without a node until it is bound.
+    /// Delay until the scheduler binds a pending pod to a node.
     pub scheduler: Delay,
-    /// From a claim with a chosen node until its volume is there.
+    /// Delay from selecting a node for a PVC until its volume is provisioned.
     pub provision: Delay,
-    /// From a change of pods or services until endpoints are written.
+    /// Delay from a pod or Service change until the endpoints are written.
     pub endpoints: Delay,
-    /// From a change until the garbage collector looks at it.
+    /// Delay until the garbage collector processes a change.
     pub garbage: Delay,
-    /// From a change of a pod until its kubelet looks at it.
+    /// Delay until the kubelet processes a change to one of its pods.
     pub kubelet: Delay,
-    /// Mounting the volumes of a pod: the kubelet looks every 300 ms whether they are there.
+    /// Time to mount a pod's volumes. The kubelet polls for them every 300 ms.
     pub mount: Delay,
-    /// Making a sandbox with its network.
+    /// Time to create a pod sandbox and its network.
     pub sandbox: Delay,
-    /// Creating and starting one container whose image is there.
+    /// Time to create and start a container whose image is already pulled.
     pub container_start: Delay,
-    /// From the exit of its last container until a deleted pod has left the server.
+    /// Delay from the exit of a deleted pod's last container until the pod object is removed.
     pub teardown: Delay,
-    /// How often a kubelet looks at its containers; what happened between is seen then.
+    /// The kubelet's relist period. Container state changes are noticed at the next relist.
     pub relist: SignedDuration,
-    /// How often a kubelet goes over a pod for which nothing happened; it brings the files of
-    /// mounted ConfigMaps and Secrets up to date. 60 s with up to half of it on top in reality.
+    /// Interval at which the kubelet resyncs an unchanged pod, which refreshes mounted ConfigMaps and Secrets. Real
+    /// kubelets use 60 s plus up to 50 % jitter.
     pub sync: Delay,
-    /// From a written EndpointSlice until cluster DNS answers with it.
+    /// Delay from an EndpointSlice write until cluster DNS serves it.
     pub dns: Delay,
-    /// How long a DNS answer is repeated from a cache. Zero as in kubeadm's configuration, which
-    /// switches the cache off for the cluster's own names.
+    /// TTL of cached DNS answers. Zero by default, because kubeadm's configuration disables the cache for cluster
+    /// names.
     pub dns_cache: SignedDuration,
-    /// The same for the answer that there is no such name.
+    /// TTL of cached negative DNS answers (NXDOMAIN).
     pub dns_negative_cache: SignedDuration,
-    /// From a written EndpointSlice until the nodes send traffic of a service there.
+    /// Delay from an EndpointSlice write until nodes route Service traffic accordingly.
     pub proxy: Delay,
-    /// How long a silent node counts as ready (`--node-monitor-grace-period`).
+    /// Time for which a node without heartbeats stays ready (`--node-monitor-grace-period`).
     pub node_grace: SignedDuration,
-    /// How often nodes are looked at for silence (`--node-monitor-period`).
+    /// Interval between checks of node heartbeats (`--node-monitor-period`).
     pub node_monitor: SignedDuration,
-    /// How often a kubelet says that it lives.
+    /// Interval between kubelet heartbeats.
     pub heartbeat: SignedDuration,
 }
 
@@ -103,8 +101,8 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// Multiplies every reaction time by `factor`. Periods and timeouts are configuration, not
-    /// load, and stay as they are.
+    /// Multiplies every latency by `factor`. Periods and timeouts are configuration that does not depend on load, so
+    /// they are unchanged.
     #[must_use]
     pub fn slowed_by(mut self, factor: i32) -> Self {
         let reactions = [
@@ -129,20 +127,20 @@ impl Timings {
     }
 }
 
-/// Draws delays from a seeded stream.
+/// Draws random delays from a seeded RNG.
 #[derive(Debug)]
 pub struct Draw {
     rng: SmallRng,
 }
 
 impl Draw {
-    /// A stream that depends on nothing but the seed.
+    /// Creates a sampler whose output depends only on `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self { rng: SmallRng::seed_from_u64(seed) }
     }
 
-    /// One delay.
+    /// Draws a duration uniformly from the given range.
     pub fn delay(&mut self, delay: Delay) -> SignedDuration {
         let spread = (delay.most - delay.least).as_micros();
         let spread = i64::try_from(spread).unwrap_or(i64::MAX);

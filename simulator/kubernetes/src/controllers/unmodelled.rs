@@ -1,8 +1,5 @@
-//! Kinds that the server stores and no simulated controller looks after.
-//!
-//! Owns: telling the user so, on the object.
-//! Always holds: nobody waits in silence for a Deployment to make pods.
-//! Deliberately does not know: what a controller for them would do.
+//! Records a warning event on Deployments, Jobs and ReplicaSets. The API server stores them but no simulated controller
+//! handles them, so the user would otherwise wait for pods in vain.
 
 use super::{
     cluster::Cluster,
@@ -16,7 +13,7 @@ use crate::api::{
 
 const KINDS: [&Resource; 3] = [&DEPLOYMENTS, &JOBS, &REPLICA_SETS];
 
-/// Warns on objects that nothing will come of.
+/// A controller that records a `NotModelled` warning on objects that have no simulated controller.
 #[derive(Debug, Default)]
 pub struct Unmodelled;
 

@@ -1,21 +1,19 @@
-//! When which pod is looked at next.
+//! A timer queue that holds the next sync time of each pod.
 //!
-//! Owns: one time for each pod that is to be looked at.
-//! Always holds: an earlier time is never put off by a later one.
-//! Deliberately does not know: what is to be done then.
+//! Invariants: scheduling a later time never postpones an earlier one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-/// Where a pod runs.
+/// Identifies a pod by its node and UID.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Location {
     pub(super) node: String,
     pub(super) pod_uid: String,
 }
 
-/// The times of all pods, in order.
+/// Pods waiting for a kubelet sync, ordered by due time.
 #[derive(Debug, Default)]
 pub(super) struct Agenda {
     by_time: BTreeSet<(Timestamp, Location)>,
@@ -23,12 +21,12 @@ pub(super) struct Agenda {
 }
 
 impl Agenda {
-    /// The earliest time.
+    /// Returns the earliest scheduled sync time.
     pub(super) fn next(&self) -> Option<Timestamp> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
-    /// Takes out a pod whose time has come.
+    /// Removes and returns a pod whose sync is due.
     pub(super) fn due(&mut self, now: Timestamp) -> Option<Location> {
         if self.next()? > now {
             return None;
@@ -38,7 +36,7 @@ impl Agenda {
         Some(location)
     }
 
-    /// Plans a look at a pod.
+    /// Schedules a sync of a pod, unless an earlier one is already scheduled.
     pub(super) fn plan(&mut self, location: Location, at: Timestamp) {
         let known = self.by_pod.get(&location).copied();
         if known.is_some_and(|known| known <= at) {
@@ -49,7 +47,7 @@ impl Agenda {
         self.by_pod.insert(location, at);
     }
 
-    /// Plans no look at a pod any more.
+    /// Cancels the scheduled sync of a pod.
     pub(super) fn forget(&mut self, location: &Location) {
         if let Some(at) = self.by_pod.remove(location) {
             self.by_time.remove(&(at, location.clone()));

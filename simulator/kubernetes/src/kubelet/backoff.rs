@@ -1,7 +1,7 @@
-//! The growing pause before a failing container is started, or its image pulled, again.
+//! Exponential back-off for container restarts and image pulls.
 //!
-//! Owns: 10 seconds, doubled each time up to five minutes, and begun anew after ten quiet minutes.
-//! Always holds: the first failure is answered at once.
+//! The first failure is retried immediately. The delay then starts at 10 seconds, doubles up to five minutes, and
+//! resets after ten minutes without a failure.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -22,14 +22,14 @@ struct Entry {
 }
 
 impl Backoff {
-    /// The pause that applies now to what failed at `failed`, if it is not over yet.
+    /// Returns the full back-off delay for a failure at time `failed`, or `None` once it has elapsed.
     #[must_use]
     pub fn pause(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
         let entry = self.fresh(failed)?;
         (now.duration_since(failed) < entry.pause).then_some(entry.pause)
     }
 
-    /// Another attempt is made for what failed at `failed`: the next pause will be longer.
+    /// Records a retry of the failure at time `failed`, which increases the next delay.
     pub fn lengthen(&mut self, failed: Timestamp, now: Timestamp) {
         let pause = self.fresh(failed).map_or(FIRST, |entry| (entry.pause * 2).min(MOST));
         self.entry = Some(Entry { pause, updated: now });

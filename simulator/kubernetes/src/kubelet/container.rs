@@ -1,8 +1,7 @@
-//! One container of a pod, over all its restarts.
+//! Tracks one container of a pod across restarts: its actual state, reported state and probes.
 //!
-//! Owns: what runs, what the kubelet has seen of it, when it is started again, and its probes.
-//! Always holds: at most one run at a time; what is shown lags behind what is until the next look.
-//! Deliberately does not know: the pod around it, and where its status is written.
+//! Invariants: at most one run is active at a time. The reported state lags behind the actual state until the next
+//! relist.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -14,42 +13,43 @@ use super::{
 };
 use crate::{controllers::object::Meta, runtime::ContainerId};
 
-/// What a container really does.
+/// The actual state of a container, which the kubelet may not have observed yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// It has never run.
+    /// The container has never run.
     Fresh,
-    /// It runs.
-    Running { id: ContainerId, since: Timestamp },
-    /// It has run.
+    Running {
+        id: ContainerId,
+        since: Timestamp,
+    },
     Exited(Ended),
 }
 
-/// Why a container is not started.
+/// The reason a container cannot start, reported in its `waiting` state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Blocked {
     pub(super) reason: String,
     pub(super) message: String,
 }
 
-/// One container and everything the kubelet remembers of it.
+/// The kubelet's state for one container.
 #[derive(Debug)]
 pub(super) struct ContainerWorker {
     pub(super) name: String,
     pub(super) state: State,
     pub(super) restarts: u32,
-    /// When it will be started.
+    /// The time at which the container is scheduled to start.
     pub(super) start_at: Option<Timestamp>,
-    /// When it will be killed if it has not stopped by then.
+    /// The time at which the container is killed if it has not stopped.
     pub(super) kill_at: Option<Timestamp>,
-    /// Whether it was asked to stop.
+    /// Whether the container has been sent SIGTERM.
     pub(super) stopping: bool,
     pub(super) blocked: Option<Blocked>,
     pub(super) crash: Backoff,
     pub(super) pull: Backoff,
-    /// Which image could not be pulled, and when: the pause is for that one.
+    /// The image and time of the last failed pull. The pull back-off applies only to that image.
     pub(super) pull_failed: Option<(String, Timestamp)>,
-    /// When another start may be tried after one that failed; never for what cannot be run.
+    /// The earliest time to retry a failed start. `None` for a container that can never run.
     pub(super) retry_at: Option<Timestamp>,
     pub(super) probes: Vec<Probe>,
     last: Option<Ended>,
@@ -81,7 +81,7 @@ impl ContainerWorker {
         })
     }
 
-    /// A container that cannot be run at all.
+    /// Creates a worker for a container that can never run because its probe is unusable.
     pub(super) fn blocked(container: &Value, why: &Unusable) -> Self {
         let name = container.text("/name").to_owned();
         let blocked =
@@ -104,7 +104,7 @@ impl ContainerWorker {
         }
     }
 
-    /// The container that runs now.
+    /// Returns the container's ID if it is running.
     pub(super) fn running(&self) -> Option<ContainerId> {
         match &self.state {
             State::Running { id, .. } => Some(*id),
@@ -112,7 +112,7 @@ impl ContainerWorker {
         }
     }
 
-    /// The container of this run or, when it has ended, of the last one.
+    /// Returns the container ID of the current run, or of the last one if it has exited.
     pub(super) fn latest(&self) -> Option<ContainerId> {
         match &self.state {
             State::Fresh => None,
@@ -121,7 +121,7 @@ impl ContainerWorker {
         }
     }
 
-    /// The container of the run before the latest.
+    /// Returns the container ID of the run before the latest.
     pub(super) fn previous(&self) -> Option<ContainerId> {
         self.last.as_ref().map(|ended| ended.id)
     }
@@ -153,7 +153,7 @@ impl ContainerWorker {
         }
     }
 
-    /// Sees the container as it is now.
+    /// Updates the reported state from the container's actual state.
     pub(super) fn look(&mut self, now: Timestamp) {
         let state = match (&self.state, &self.blocked) {
             (State::Running { id, since }, _) => Shown::Running { id: *id, since: *since },
@@ -177,7 +177,7 @@ impl ContainerWorker {
         self.shown.restarts = self.restarts;
     }
 
-    /// The container as it was last seen, judged by its probes.
+    /// Returns the last observed state, with `started` and `ready` set from the probe results.
     pub(super) fn view(&self) -> ContainerView {
         let mut view = self.shown.clone();
         let running = match view.state {
@@ -189,7 +189,7 @@ impl ContainerWorker {
         view
     }
 
-    /// The end of the container that was seen and not answered yet by a start.
+    /// Returns the container's exit if the kubelet has observed it and not restarted the container yet.
     pub(super) fn seen_end(&self) -> Option<&Ended> {
         match (&self.state, &self.shown.state) {
             (State::Exited(ended), Shown::Terminated(seen)) if ended == seen => Some(ended),
@@ -209,7 +209,7 @@ impl ContainerWorker {
             .is_none_or(|probe| probe.passed(id))
     }
 
-    /// What its probes are aimed at, once the kubelet has seen it run.
+    /// Returns the target for probes, once the kubelet has observed the container running.
     pub(super) fn target(&self, terminating: bool) -> Option<Target> {
         let Shown::Running { id, since } = self.shown.state else {
             return None;
@@ -222,8 +222,8 @@ impl ContainerWorker {
         })
     }
 
-    /// Has the readiness probe made at once, as the kubelet does whenever it writes the status of
-    /// a container that has started and is not ready.
+    /// Triggers the readiness probe immediately, as the kubelet does whenever it writes the status of a started
+    /// container that is not ready.
     pub(super) fn hurry_readiness(&mut self, now: Timestamp) {
         let view = self.view();
         if view.started && !view.ready {
@@ -235,7 +235,7 @@ impl ContainerWorker {
         }
     }
 
-    /// Earliest time that anything is due.
+    /// Returns the time of the next due probe, start or kill.
     pub(super) fn next(&self) -> Option<Timestamp> {
         let seen =
             matches!(self.shown.state, Shown::Running { id, .. } if self.running() == Some(id));

@@ -1,8 +1,6 @@
-//! What a kubelet tells of one container.
+//! Container states and their representation in a pod's `containerStatuses`.
 //!
-//! Owns: the states of a container, and how each is written in the status of its pod.
-//! Always holds: a container that has run keeps the id of its last run, whatever it does now.
-//! Deliberately does not know: the pod, and what its phase follows from.
+//! Invariants: a container that has run reports the ID of its last run in every state.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -12,71 +10,63 @@ use crate::{
     runtime::ContainerId,
 };
 
-/// Why a container runs no more.
+/// The reason a container terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// Its process ended or was killed.
+    /// The process exited or was killed.
     Exited,
-    /// The kernel killed it at its memory limit.
+    /// The kernel killed the container at its memory limit.
     OutOfMemory,
-    /// It is gone, and nobody saw it end.
+    /// The container disappeared without the kubelet observing an exit.
     Lost,
 }
 
-/// A container that has run to its end.
+/// The result of a terminated container run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// Which one.
     pub id: ContainerId,
     /// Exit code; 128 + signal when killed.
     pub code: i32,
-    /// Why it ended.
     pub cause: Cause,
-    /// Its last words, if its pod wants them kept.
+    /// The termination message, as selected by `terminationMessagePolicy`.
     pub message: String,
-    /// When it began.
     pub started: Timestamp,
-    /// When it ended.
     pub finished: Timestamp,
 }
 
-/// What a container does.
+/// The state of a container as reported in the pod status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shown {
-    /// It does not run yet, or not again.
+    /// The container is waiting to be started or restarted.
     Waiting {
-        /// For example `ContainerCreating`, `CrashLoopBackOff`.
+        /// The reason code, such as `ContainerCreating` or `CrashLoopBackOff`.
         reason: String,
-        /// For people.
+        /// A human-readable explanation.
         message: String,
     },
-    /// It runs.
     Running {
-        /// Which one.
         id: ContainerId,
-        /// Since when.
+        /// The time at which the container started.
         since: Timestamp,
     },
-    /// It has ended and nothing has come after it yet.
+    /// The container has exited and has not been restarted yet.
     Terminated(Ended),
 }
 
 /// One container as its kubelet sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerView {
-    /// What it does.
     pub state: Shown,
-    /// How it ended the last time.
+    /// The previous termination, reported as `lastState`.
     pub last: Option<Ended>,
-    /// How often it was started again.
     pub restarts: u32,
-    /// Whether it passes its readiness probe.
+    /// Whether the container passes its readiness probe.
     pub ready: bool,
-    /// Whether it passed its startup probe.
+    /// Whether the container has passed its startup probe.
     pub started: bool,
 }
 
-/// The entry of a container, which has this specification, in `containerStatuses`.
+/// Builds a `containerStatuses` entry from a container's spec and observed state.
 pub(super) fn container_status(container: &Value, view: &ContainerView) -> Value {
     let image = container.text("/image");
     let mut status = json!({

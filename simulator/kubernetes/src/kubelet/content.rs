@@ -1,7 +1,4 @@
-//! What ConfigMaps and Secrets hold.
-//!
-//! Owns: reading their data as bytes.
-//! Always holds: what cannot be decoded is left out; the server does not store it in the first place.
+//! Decodes the data of ConfigMaps and Secrets. Undecodable entries are skipped; the API server rejects them anyway.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +6,7 @@ use serde_json::Value;
 
 use crate::api::bytes;
 
-/// The entries of a ConfigMap or a Secret: name to content.
+/// Returns the decoded entries of a ConfigMap or Secret, by key.
 #[must_use]
 pub fn files(object: &Value) -> BTreeMap<String, Vec<u8>> {
     let plain = object["kind"] == "ConfigMap";

@@ -1,8 +1,6 @@
-//! How a pod leaves its node.
+//! Graceful pod shutdown: stops the containers, kills them after the grace period, and removes the sandbox.
 //!
-//! Owns: asking its containers to stop, killing those that do not, and taking the rest down.
-//! Always holds: the server is told that a pod is gone only after nothing of it is left on the node.
-//! Deliberately does not know: why the pod is to go.
+//! Invariants: the pod object is deleted only after the pod is fully removed from the node.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -19,7 +17,7 @@ use crate::{
 };
 
 impl PodWorker {
-    /// Asks every container to stop, or goes on when none runs.
+    /// Sends SIGTERM to every running container, or starts the teardown if none runs.
     pub(super) fn stop(&mut self, context: &mut PodContext) {
         if matches!(self.stage, Stage::Leaving | Stage::Gone) {
             return;
@@ -43,7 +41,7 @@ impl PodWorker {
         self.finish_stop(context);
     }
 
-    /// Goes on once the last container has stopped.
+    /// Schedules the pod's teardown once its last container has stopped.
     pub(super) fn finish_stop(&mut self, context: &mut PodContext) {
         let running = self.containers.iter().any(|container| container.running().is_some());
         if self.stage != Stage::Stopping || running {
@@ -54,7 +52,7 @@ impl PodWorker {
         self.stage_at = Some(context.after(context.timings.teardown));
     }
 
-    /// How long containers get to stop: never less than two seconds.
+    /// Returns the pod's termination grace period, which is at least two seconds.
     pub(super) fn grace(&self) -> SignedDuration {
         let given = self.pod["metadata"]["deletionGracePeriodSeconds"].as_i64();
         let own = self.pod["spec"]["terminationGracePeriodSeconds"].as_i64();
@@ -75,18 +73,18 @@ impl PodWorker {
             ..DeleteOptions::default()
         };
         let (namespace, name) = (self.pod.namespace(), self.pod.name());
-        // Gone already, or replaced by another of the same name: both are fine.
+        // The pod may already be gone or replaced by one of the same name; both are fine.
         let _ = context.cluster.delete_with(&PODS, namespace, name, &options);
     }
 
-    /// Takes the sandbox down after all containers have ended by themselves.
+    /// Marks the pod as finished and removes its sandbox, after all containers exited on their own.
     pub(super) fn finish(&mut self, context: &mut PodContext) {
         self.stage = Stage::Finished;
         self.remove_sandbox(context);
     }
 }
 
-/// Asks a container to stop, says why, and lets it be killed when it still runs at `until`.
+/// Records a `Killing` event, sends SIGTERM to a container, and schedules a kill at `until`.
 pub(super) fn end(
     context: &mut PodContext,
     pod: &Value,

@@ -1,9 +1,7 @@
-//! The environment, command and arguments of a container.
+//! Resolves a container's environment, command and arguments: `$(VAR)` expansion, the downward API, ConfigMap and
+//! Secret references, and service links.
 //!
-//! Owns: `$(VAR)` expansion, values from fields of the pod, from ConfigMaps, from Secrets, and the
-//! variables that describe services.
-//! Always holds: a later variable may use an earlier one; what is not defined stays as written.
-//! Deliberately does not know: what a program does with its environment.
+//! Invariants: a variable may reference earlier ones. Undefined references are left as written.
 
 use std::collections::BTreeMap;
 
@@ -18,47 +16,43 @@ use crate::{
     controllers::object::Meta,
 };
 
-/// Why a container cannot be configured; the kubelet shows it as `CreateContainerConfigError`.
+/// An error in a container's configuration, reported as `CreateContainerConfigError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotConfigurable {
-    /// A ConfigMap or Secret is not there.
+    /// A referenced ConfigMap or Secret does not exist.
     #[error("{kind} \"{name}\" not found")]
     Missing {
-        /// `configmap` or `secret`.
+        /// The object's kind: `configmap` or `secret`.
         kind: &'static str,
-        /// Its name.
         name: String,
     },
-    /// It is there and lacks the key.
+    /// The ConfigMap or Secret exists but lacks the referenced key.
     #[error("couldn't find key {key} in {kind} {namespace}/{name}")]
     NoKey {
-        /// `ConfigMap` or `Secret`.
+        /// The object's kind: `ConfigMap` or `Secret`.
         kind: &'static str,
-        /// The key.
         key: String,
-        /// Its namespace.
         namespace: String,
-        /// Its name.
         name: String,
     },
-    /// The simulation does not have this.
+    /// The container uses a feature that the simulator does not model.
     #[error("not modelled: {0}")]
     NotModelled(String),
 }
 
-/// What a pod knows of itself besides its object.
+/// The pod and host IPs that the downward API exposes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// Address of the pod.
     pub pod_ip: String,
-    /// Address of the node.
+    /// The IP address of the pod's node.
     pub host_ip: String,
 }
 
-/// The variables of a container.
+/// Resolves the environment variables of a container.
 ///
 /// # Errors
-/// When something that is not optional is missing, or is not modelled.
+///
+/// Fails if a required ConfigMap, Secret or key is missing, or a source is not modelled.
 pub fn variables(
     api: &ApiServer,
     pod: &Value,
@@ -79,14 +73,14 @@ pub fn variables(
     Ok(all)
 }
 
-/// A list of words (`command` or `args`) with every variable expanded.
+/// Returns a container's `command` or `args` with variable references expanded.
 #[must_use]
 pub fn words(container: &Value, field: &str, variables: &BTreeMap<String, String>) -> Vec<String> {
     let listed = container[field].as_array().map_or(&[][..], Vec::as_slice);
     listed.iter().filter_map(Value::as_str).map(|word| expand(word, variables)).collect()
 }
 
-/// Replaces `$(NAME)` by its value; `$$` is a dollar, unknown names stay.
+/// Replaces each `$(NAME)` with its value. `$$` escapes a dollar sign; unknown names are kept.
 #[must_use]
 pub fn expand(text: &str, variables: &BTreeMap<String, String>) -> String {
     let mut expanded = String::with_capacity(text.len());
@@ -160,10 +154,11 @@ fn value(
     Err(NotConfigurable::NotModelled(format!("env valueFrom {}", named.join(", "))))
 }
 
-/// The value of a field of the pod, as the downward API gives it.
+/// Returns the downward API value of a pod field.
 ///
 /// # Errors
-/// When the field is not one of those that are modelled.
+///
+/// Fails if the field path is not modelled.
 pub fn field(pod: &Value, path: &str, place: &Place) -> Result<String, NotConfigurable> {
     let keyed = |prefix: &str| path.strip_prefix(prefix)?.strip_suffix("']");
     if let Some(key) = keyed("metadata.labels['") {
@@ -212,7 +207,7 @@ fn whole_source(
         .collect())
 }
 
-/// What the kubelet tells a container about the services of its namespace, and about the API.
+/// Returns the service link variables for the API server and the Services in the pod's namespace.
 fn service_links(api: &ApiServer, pod: &Value) -> BTreeMap<String, String> {
     let mut links = BTreeMap::new();
     if let Some(api_service) = api.get(&SERVICES, "default", "kubernetes") {

@@ -1,13 +1,11 @@
-//! The simulated kubelets.
+//! The simulated kubelets, which run the containers and probes of scheduled pods and report their status. Containers
+//! themselves run behind [`ContainerRuntime`](super::runtime::ContainerRuntime).
 //!
-//! Owns: every pod that is bound to a node, its containers, its probes and its status.
-//! Always holds: a pod's containers run on the node that it is bound to and nowhere else; a kubelet
-//! that is down does nothing, and a node without power loses what ran on it.
-//! Deliberately does not know: what runs in a container; that is behind
-//! [`ContainerRuntime`](super::runtime::ContainerRuntime).
+//! Invariants: containers run only on the node that their pod is bound to. A kubelet that is down does nothing, and a
+//! node that loses power loses its containers.
 //!
-//! Reading order: `backoff`, `probe`, `status` and `environment` are pure; `container` and `pod`
-//! put them together; this file runs all pods of all nodes.
+//! Reading order: `backoff`, `probe`, `status` and `environment` are pure; `container` and `pod` combine them; this
+//! file drives all pods of all nodes.
 
 mod agenda;
 pub mod backoff;
@@ -49,21 +47,21 @@ use super::{
     runtime::{ContainerId, ContainerRuntime, Observation, Signal},
 };
 
-/// What a node can do.
+/// The operating state of a node and its kubelet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Power {
-    /// All is well.
+    /// The node and its kubelet run normally.
     On,
-    /// The kubelet does not run; containers do.
+    /// The kubelet is down, but containers keep running.
     KubeletDown,
-    /// The kubelet runs, and brings no mounted files up to date.
+    /// The kubelet runs, but does not refresh mounted ConfigMaps and Secrets.
     OldFiles,
     /// The machine is off.
     Off,
 }
 
 impl Power {
-    /// Whether the kubelet does its work.
+    /// Whether the kubelet runs in this state.
     fn works(self) -> bool {
         matches!(self, Self::On | Self::OldFiles)
     }
@@ -73,13 +71,13 @@ impl Power {
 struct Kubelet {
     node: Node,
     power: Power,
-    /// The machine was off since the kubelet last knew its containers.
+    /// Whether the node has been powered off since the kubelet last ran.
     rebooted: bool,
-    /// Since when it has not said that it lives.
+    /// The time of the last heartbeat, if the kubelet is down.
     silent_since: Option<Timestamp>,
     recorder: Recorder,
     pods: BTreeMap<String, PodWorker>,
-    /// What happened to its containers while it was down.
+    /// Container events that occurred while the kubelet was down.
     missed: Vec<Observation>,
 }
 
@@ -93,17 +91,17 @@ pub struct Kubelets {
     token: u64,
 }
 
-/// The containers of one name in one pod, for `kubectl logs`.
+/// The IDs of a container's two most recent runs, for `kubectl logs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Runs {
-    /// The run that goes on, or the last one.
+    /// The current run, or the last one if the container has exited.
     pub latest: Option<ContainerId>,
-    /// The run before.
+    /// The run before `latest`.
     pub previous: Option<ContainerId>,
 }
 
 impl Kubelets {
-    /// No kubelets yet.
+    /// Creates a set of kubelets with no nodes.
     #[must_use]
     pub fn new(timings: Timings, seed: u64) -> Self {
         Self {
@@ -148,7 +146,7 @@ impl Kubelets {
         }
     }
 
-    /// Since when each node has been silent; nodes that speak are not there.
+    /// Returns the time of the last heartbeat of each node whose kubelet is down.
     #[must_use]
     pub fn silent(&self) -> BTreeMap<String, Timestamp> {
         let silent =
@@ -156,7 +154,7 @@ impl Kubelets {
         self.nodes.iter().filter_map(silent).collect()
     }
 
-    /// Takes note of a changed object.
+    /// Schedules a pod sync on the responsible kubelet if the changed object is a pod.
     pub fn observe_change(&mut self, change: &Changed, now: Timestamp) {
         if !change.is_of(&PODS) {
             return;
@@ -174,7 +172,7 @@ impl Kubelets {
             Some(worker) if is_own_write(worker, change) => return,
             Some(worker) => {
                 if change.deleted {
-                    // The final state carries the grace that is left.
+                    // The final version of the pod carries the remaining grace period.
                     worker.pod = Arc::clone(&change.object);
                 }
                 worker.changed(at);
@@ -185,13 +183,13 @@ impl Kubelets {
         self.agenda.plan(location, at);
     }
 
-    /// When something is due on any node.
+    /// Returns the earliest time at which any kubelet has work due.
     #[must_use]
     pub fn next(&self) -> Option<Timestamp> {
         self.agenda.next()
     }
 
-    /// Does everything that is due. Gives whether there was anything.
+    /// Handles runtime events and runs all due pod syncs. Returns whether there was any work.
     pub fn step(
         &mut self,
         api: &mut ApiServer,
@@ -213,7 +211,7 @@ impl Kubelets {
         busy
     }
 
-    /// The runs of a container of the pod that has, or had last, this name.
+    /// Returns the recent runs of a container in the current or most recent pod of this name.
     #[must_use]
     pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> Runs {
         let named =
@@ -229,7 +227,7 @@ impl Kubelets {
         })
     }
 
-    /// What a container printed that its runtime has forgotten.
+    /// Returns the saved log of a container that the runtime has already removed.
     pub(super) fn kept_log(&self, run: ContainerId) -> Option<Vec<String>> {
         let mut kubelets = self.nodes.values();
         kubelets
@@ -289,7 +287,7 @@ impl Kubelets {
         }
     }
 
-    /// Plans a look at every pod of a node, also at those that came while it was silent.
+    /// Schedules a sync of every pod on a node, including pods bound while its kubelet was down.
     fn take_on_missed(&mut self, api: &ApiServer, node: &str, now: Timestamp) {
         for pod in api.list(&PODS, None) {
             if pods::node(&pod) == Some(node) {
@@ -329,7 +327,7 @@ impl Kubelets {
         });
     }
 
-    /// Runs something on the worker of a pod, which is made if there is none, and plans its next.
+    /// Runs `work` on a pod's worker, creating the worker if needed, then schedules its next sync.
     fn with(
         &mut self,
         api: &mut ApiServer,
@@ -385,13 +383,13 @@ fn find(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
     pods.into_iter().find(|pod| pod.uid() == uid && pods::node(pod) == Some(node))
 }
 
-/// Whether a change is just the status that this kubelet wrote.
+/// Whether a change is only the kubelet's own status update.
 fn is_own_write(worker: &PodWorker, change: &Changed) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }
 
-/// The last time before `now` that a kubelet said that it lives.
+/// Returns the time of a kubelet's last heartbeat at or before `now`.
 fn last_beat(now: Timestamp, phase: SignedDuration, period: SignedDuration) -> Timestamp {
     let period = period.as_nanos().max(1);
     let since = (now.as_nanosecond() - phase.as_nanos()).rem_euclid(period);

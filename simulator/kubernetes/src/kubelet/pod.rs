@@ -1,8 +1,6 @@
-//! One pod on a node, from the moment it is bound until it is gone.
+//! The lifecycle of one pod on a node: mounting volumes, creating the sandbox, running containers and reporting status.
 //!
-//! Owns: the order of its life: mount, network, containers, and its status on the server.
-//! Always holds: containers run only in a sandbox with all volumes mounted; a pod that is to go
-//! never starts a container again.
+//! Invariants: containers run only in a sandbox with all volumes mounted. A terminating pod never starts a container.
 
 use std::{collections::BTreeMap, net::IpAddr, ops::Range, sync::Arc};
 
@@ -24,44 +22,44 @@ use crate::{
     runtime::{ContainerId, Sandbox, Volume},
 };
 
-/// After a failed pass a pod is gone over again after 10 s, or up to half of that later.
+/// Delay before a failed pod sync is retried: 10 s plus up to 50 % jitter.
 pub(super) const RETRY: Delay = Delay::millis(10_000, 15_000);
 
-/// How far a pod has got.
+/// The lifecycle stage of a pod on its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Its volumes are not mounted yet.
+    /// The pod's volumes are not mounted yet.
     Mounting { failures: u32 },
-    /// Its sandbox is not there yet.
+    /// The pod's sandbox has not been created yet.
     Networking,
-    /// Its containers may run.
+    /// The pod is set up and its containers may run.
     Running,
-    /// Its containers are asked to stop.
+    /// The pod's containers have been asked to stop.
     Stopping,
-    /// They have stopped; the rest is taken down.
+    /// All containers have stopped, and the pod is being torn down.
     Leaving,
-    /// All containers have ended by themselves, and none is to start again.
+    /// All containers have exited on their own, and none will be restarted.
     Finished,
-    /// Nothing of it is left on the node.
+    /// The pod has been fully removed from the node.
     Gone,
 }
 
-/// A pod and everything its kubelet remembers of it.
+/// The kubelet's state for one pod.
 #[derive(Debug)]
 pub(super) struct PodWorker {
     pub(super) pod: Arc<Value>,
     pub(super) stage: Stage,
     pub(super) stage_at: Option<Timestamp>,
-    /// Init containers first.
+    /// The workers of all containers, init containers first.
     pub(super) containers: Vec<ContainerWorker>,
-    /// How many of them are init containers.
+    /// The number of init containers at the start of `containers`.
     pub(super) inits: usize,
     pub(super) volumes: BTreeMap<String, Volume>,
-    /// Whether the server has forgotten the pod.
+    /// Whether the pod object has been deleted from the API server.
     pub(super) removed: bool,
     ip: Option<IpAddr>,
     sandbox: bool,
-    /// What containers printed whose sandbox is gone. Kubernetes keeps it for as long as the pod is there.
+    /// Logs of containers whose sandbox is gone. Kubernetes keeps them as long as the pod exists.
     pub(super) logs: BTreeMap<ContainerId, Vec<String>>,
     since: Timestamp,
     pub(super) sync_at: Option<Timestamp>,
@@ -69,7 +67,7 @@ pub(super) struct PodWorker {
 }
 
 impl PodWorker {
-    /// Takes on a pod that was bound to this node.
+    /// Creates the worker for a pod that was bound to this node.
     pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
         let now = context.now();
         let stage_at = context.after(context.timings.mount);
@@ -89,7 +87,7 @@ impl PodWorker {
             pod,
         };
         if worker.containers.iter().any(|container| container.blocked.is_some()) {
-            // What cannot be run is shown, and never started.
+            // A container that cannot run is reported in the status but never started.
             worker.stage_at = None;
             worker.relist_at = Some(context.next_relist());
         }
@@ -100,7 +98,7 @@ impl PodWorker {
         worker
     }
 
-    /// Does what is due. Gives when to come again.
+    /// Runs all work that is due and returns the time of the next.
     pub(super) fn step(&mut self, context: &mut PodContext) -> Option<Timestamp> {
         let now = context.now();
         while self.stage != Stage::Gone {
@@ -122,12 +120,12 @@ impl PodWorker {
         self.next()
     }
 
-    /// Whether it has a network on its node.
+    /// Whether the pod has a sandbox, and thus a network, on its node.
     pub(super) fn has_sandbox(&self) -> bool {
         self.sandbox
     }
 
-    /// When something is due.
+    /// Returns the earliest time at which the pod has work due.
     pub(super) fn next(&self) -> Option<Timestamp> {
         if self.stage == Stage::Gone {
             return None;
@@ -136,7 +134,7 @@ impl PodWorker {
         containers.chain(self.stage_at).chain(self.sync_at).chain(self.relist_at).min()
     }
 
-    /// Forgets probe attempts whose results were lost.
+    /// Discards in-flight probe attempts whose results were lost.
     pub(super) fn abandon_probes(&mut self) {
         for container in &mut self.containers {
             for probe in &mut container.probes {
@@ -145,12 +143,12 @@ impl PodWorker {
         }
     }
 
-    /// Has the pod gone over after a change of its object.
+    /// Schedules a sync of the pod no later than `at`.
     pub(super) fn changed(&mut self, at: Timestamp) {
         self.sync_at = Some(self.sync_at.map_or(at, |known| known.min(at)));
     }
 
-    /// Whether the pod is to go, so that nothing may be started in it.
+    /// Whether the pod is terminating or deleted, so that no container may be started.
     pub(super) fn is_ending(&self) -> bool {
         self.removed || self.pod.is_terminating()
     }
@@ -214,7 +212,7 @@ impl PodWorker {
         }
     }
 
-    /// Plans the start of every container whose turn it is, one after the other.
+    /// Schedules staggered starts for all containers that may run now.
     pub(super) fn start_all(&mut self, context: &mut PodContext) {
         let (mut at, turn) = (context.now(), self.turn());
         for container in &mut self.containers[turn] {
@@ -223,7 +221,7 @@ impl PodWorker {
         }
     }
 
-    /// Goes over the whole pod.
+    /// Reconciles the pod's containers, mounted files and status with the pod object.
     fn sync(&mut self, context: &mut PodContext) {
         self.fetch(context);
         if self.is_ending() {
@@ -253,7 +251,7 @@ impl PodWorker {
         }
     }
 
-    /// What the pod's object says of a container.
+    /// Returns the spec of the container at `index`, counting init containers first.
     pub(super) fn spec_of(&self, index: usize) -> &Value {
         match index.checked_sub(self.inits) {
             Some(index) => &self.pod.items("/spec/containers")[index],
@@ -261,8 +259,8 @@ impl PodWorker {
         }
     }
 
-    /// The containers that may run now: init containers one at a time, each after the success of the one
-    /// before, and then all others (Kubernetes documentation, "Init Containers").
+    /// Returns the indices of the containers that may run now. Init containers run one at a time, each after the
+    /// previous one succeeds; then all others run (Kubernetes documentation, "Init Containers").
     pub(super) fn turn(&self) -> Range<usize> {
         let mut inits = self.containers[..self.inits].iter();
         match inits.position(|it| it.seen_end().is_none_or(|end| end.code != 0)) {
@@ -281,7 +279,7 @@ impl PodWorker {
 
     /// Brings the files of mounted ConfigMaps and Secrets up to date.
     fn refresh_files(&mut self, context: &mut PodContext) {
-        // What has become unreadable stays as it was; the kubelet would only complain.
+        // If a source is missing, keep the old files; a real kubelet only reports an error.
         let Ok(fresh) = volumes::contents(context.cluster.api(), &self.pod, &self.place(context))
         else {
             return;
@@ -306,7 +304,7 @@ impl PodWorker {
         }
     }
 
-    /// Writes the status if it differs from the one on the server.
+    /// Writes the pod's status if it differs from the one on the API server.
     pub(super) fn write_status(&mut self, context: &mut PodContext) {
         if self.removed {
             return;
@@ -337,7 +335,7 @@ impl PodWorker {
         }
     }
 
-    /// The node has lost its memory: nothing runs any more, and a new sandbox is needed.
+    /// Handles a node reboot: marks all containers as lost and schedules a new sandbox.
     pub(super) fn lose_everything(&mut self, context: &mut PodContext) {
         let now = context.now();
         for container in &mut self.containers {
@@ -355,7 +353,7 @@ impl PodWorker {
         self.finish_stop(context);
     }
 
-    /// Takes the sandbox down. Gives whether there was one.
+    /// Saves the container logs and removes the sandbox. Returns whether there was one.
     pub(super) fn remove_sandbox(&mut self, context: &mut PodContext) -> bool {
         let there = std::mem::take(&mut self.sandbox);
         if there {
@@ -367,7 +365,7 @@ impl PodWorker {
         there
     }
 
-    /// The worker of the container that has this run.
+    /// Returns the index of the running container with this ID.
     pub(super) fn container(&mut self, id: ContainerId) -> Option<usize> {
         self.containers.iter().position(|container| container.running() == Some(id))
     }
@@ -393,7 +391,7 @@ fn containers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
         .collect()
 }
 
-/// Parts of a pod that the simulation cannot run: the pod stays, and says so.
+/// Returns the first feature in the pod's spec that the simulator does not model, if any.
 fn unusable(pod: &Value) -> Option<Unusable> {
     let spec = &pod["spec"];
     if !pod.items("/spec/ephemeralContainers").is_empty() {
@@ -426,13 +424,13 @@ fn full_name(pod: &Value) -> Option<String> {
     Some(format!("{hostname}.{subdomain}.{namespace}.svc.cluster.local"))
 }
 
-/// Mounting is tried again after half a second, doubled each time up to two minutes.
+/// Returns the delay before a mount is retried: 500 ms, doubling up to about two minutes.
 fn mount_pause(failures: u32) -> SignedDuration {
     let millis = 500_i64.saturating_mul(1 << failures.min(20));
     SignedDuration::from_millis(millis.min(122_000))
 }
 
-/// Purposes whose failure kills the container.
+/// Whether a failed probe of this kind kills the container.
 pub(super) fn kills(purpose: Purpose) -> bool {
     purpose != Purpose::Readiness
 }

@@ -1,4 +1,4 @@
-//! What a pod's worker is lent for one step of its kubelet: the cluster, the container runtime and the delays.
+//! The context passed to a pod worker: API access, the container runtime and timings.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -10,25 +10,25 @@ use crate::{
     runtime::ContainerRuntime,
 };
 
-/// Lent to the workers of one kubelet for one step.
+/// The dependencies that a pod worker borrows from its kubelet for one step.
 pub(super) struct PodContext<'a, 'b> {
     pub(super) cluster: &'a mut Cluster<'b>,
     pub(super) runtime: &'a mut dyn ContainerRuntime,
     pub(super) timings: &'a Timings,
     pub(super) draw: &'a mut Draw,
     pub(super) node: &'a Node,
-    /// Whether mounted files stay as they are.
+    /// Whether refreshing of mounted ConfigMaps and Secrets is suspended.
     pub(super) old_files: bool,
-    /// Number of the next probe attempt.
+    /// The ID of the next probe attempt.
     pub(super) token: &'a mut u64,
 }
 
-/// What a kubelet knows of its node.
+/// The properties of the node that a kubelet runs on.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) ip: String,
-    /// When in each period of relisting this kubelet relists.
+    /// The offset of this kubelet's relists within the relist period.
     pub(super) phase: SignedDuration,
     /// How far the node's clock is ahead of the API server's.
     pub(super) clock_offset: SignedDuration,
@@ -43,7 +43,7 @@ impl PodContext<'_, '_> {
         self.cluster.now() + self.draw.delay(delay)
     }
 
-    /// When the kubelet looks at its containers next.
+    /// Returns the time at which the kubelet next relists its containers.
     pub(super) fn next_relist(&self) -> Timestamp {
         let period = self.timings.relist.as_nanos().max(1);
         let now = self.now().as_nanosecond() - self.node.phase.as_nanos();

@@ -1,27 +1,26 @@
-//! Probes: when one is due, and what a row of results means.
+//! Probe scheduling and thresholds, modelled on the kubelet's prober.
 //!
-//! Owns: periods, delays, thresholds and the hold after a verdict, as the kubelet's prober has them.
-//! Always holds: one attempt at a time; a verdict changes only after a full row of equal results.
-//! Deliberately does not know: how an attempt is made, and what follows from a verdict.
+//! Invariants: at most one attempt is in flight. A probe's verdict changes only after the threshold number of
+//! consecutive equal results.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::runtime::{ContainerId, HttpProbe};
 
-/// What a probe is for.
+/// The kind of a container probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Whether the container has started; the other two wait for it.
+    /// Checks that the container has started. The other probes wait for it.
     Startup,
-    /// Whether it should get traffic.
+    /// Checks whether the container should receive traffic.
     Readiness,
-    /// Whether it should be killed.
+    /// Checks whether the container must be killed.
     Liveness,
 }
 
 impl Purpose {
-    /// Its field in the container's spec.
+    /// Returns the name of the probe's field in a container spec.
     #[must_use]
     pub fn field(self) -> &'static str {
         match self {
@@ -31,7 +30,7 @@ impl Purpose {
         }
     }
 
-    /// Its name in events.
+    /// Returns the name of the probe kind as it appears in events.
     #[must_use]
     pub fn title(self) -> &'static str {
         match self {
@@ -43,7 +42,7 @@ impl Purpose {
 }
 
 impl Purpose {
-    /// What is taken for true of a new container.
+    /// Returns the verdict assumed for a new container before any attempt.
     fn first_verdict(self) -> Option<bool> {
         match self {
             Self::Startup => None,
@@ -62,37 +61,38 @@ pub struct Settings {
     period: SignedDuration,
     failures: u32,
     successes: u32,
-    /// Seconds that a container gets to stop after this probe has failed it.
+    /// The termination grace period, in seconds, for a container that fails this probe.
     pub grace: Option<i64>,
 }
 
-/// What of a probe the simulation cannot do.
+/// The reason the simulator cannot run a probe or pod as specified.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
-    /// Something besides probes.
+    /// A pod feature other than a probe is not modelled.
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
-    /// Besides HTTP, only `tcpSocket` and `etcdctl endpoint health` are made.
+    /// The probe is not `httpGet`, `tcpSocket` or an exec of `etcdctl endpoint health`.
     #[error("not modelled: a {0} that is not httpGet")]
     NotHttp(&'static str),
-    /// The port is a name that the container does not give to any of its ports.
+    /// The probe refers to a named port that the container does not declare.
     #[error("{probe} names port {port:?}, which the container does not have")]
     NoPort {
-        /// Field of the probe.
+        /// The probe's field in the container spec, such as `livenessProbe`.
         probe: &'static str,
-        /// The name.
+        /// The undeclared port name.
         port: String,
     },
-    /// Only plain HTTP probes are made.
+    /// The probe uses HTTPS; only plain HTTP is modelled.
     #[error("not modelled: a {0} with scheme HTTPS")]
     Https(&'static str),
 }
 
 impl Settings {
-    /// Reads a container's probe, if it has one for this purpose.
+    /// Parses the container's probe of the given kind, if it has one.
     ///
     /// # Errors
-    /// When it has one that the simulation cannot do.
+    ///
+    /// Fails if the probe is not modelled or names an unknown port.
     pub fn of(container: &Value, purpose: Purpose) -> Result<Option<Self>, Unusable> {
         let field = purpose.field();
         let spec = &container[field];
@@ -118,7 +118,7 @@ impl Settings {
     }
 }
 
-/// Port and path of what a probe asks.
+/// Returns the port and HTTP path that a probe requests.
 fn request<'a>(spec: &'a Value, field: &'static str) -> Result<(Value, &'a str), Unusable> {
     let (get, socket) = (&spec["httpGet"], &spec["tcpSocket"]);
     if get["scheme"] == "HTTPS" {
@@ -135,8 +135,9 @@ fn request<'a>(spec: &'a Value, field: &'static str) -> Result<(Value, &'a str),
     Ok((port.into(), "/health?etcdctl"))
 }
 
-/// The port of its own pod that `etcdctl endpoint health` asks. It reads through consensus and lists the alarms, as
-/// the page `/health` does; a simulated learner sees by the query that it has to refuse.
+/// Returns the local port that an `etcdctl endpoint health` command queries. The command does a linearizable read and
+/// lists alarms, like `/health`, so it is simulated as a request to that path. The query string tells a simulated
+/// learner to reject it.
 fn endpoint_health(command: &Value) -> Option<u16> {
     let words = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, words): (Vec<_>, Vec<_>) = words.partition(|word| word.starts_with('-'));
@@ -164,25 +165,23 @@ fn port(container: &Value, port: &Value, probe: &'static str) -> Result<u16, Unu
     })
 }
 
-/// What is known of the container when a probe is due.
+/// The state of the probed container when a probe is due.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// The container.
     pub container: ContainerId,
-    /// Since when it runs.
+    /// The time at which the container started.
     pub running_since: Timestamp,
-    /// Whether it has passed its startup probe, or has none.
+    /// Whether the container has passed its startup probe, or has none.
     pub started: bool,
-    /// Whether its pod is being deleted.
+    /// Whether the pod is being deleted.
     pub terminating: bool,
 }
 
-/// One probe of one container, over all restarts of it.
+/// The state of one probe of one container, kept across restarts.
 #[derive(Clone, Debug)]
 pub struct Probe {
-    /// What it is for.
+    /// The kind of probe: startup, readiness or liveness.
     pub purpose: Purpose,
-    /// Its settings.
     pub settings: Settings,
     next: Timestamp,
     in_flight: Option<u64>,
@@ -194,7 +193,7 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// A probe of a pod that its kubelet has just taken on. The periods count from then.
+    /// Creates a probe whose first period starts at `now`.
     #[must_use]
     pub fn new(purpose: Purpose, settings: Settings, now: Timestamp) -> Self {
         Self {
@@ -210,25 +209,25 @@ impl Probe {
         }
     }
 
-    /// When to ask [`Probe::begin`] next. Not while an attempt is under way.
+    /// Returns when to call [`Probe::start_attempt`] next, or `None` while an attempt is in flight.
     #[must_use]
     pub fn next(&self) -> Option<Timestamp> {
         self.in_flight.is_none().then_some(self.next)
     }
 
-    /// Has the next attempt made at once; the periods count from then.
+    /// Makes the next attempt due immediately. Later periods count from `now`.
     pub fn hurry(&mut self, now: Timestamp) {
         self.next = now;
     }
 
-    /// Lets turns go by that came while there was nothing to probe. The period is kept.
+    /// Skips the attempts that fell due while there was nothing to probe, keeping the schedule.
     pub fn skip_missed(&mut self, now: Timestamp) {
         while self.next < now {
             self.next += self.settings.period;
         }
     }
 
-    /// Begins an attempt if one is due and makes sense. `token` names it.
+    /// Starts an attempt with ID `token` if one is due and applies to `target`. Returns whether it did.
     pub fn begin(&mut self, target: Target, token: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;
@@ -252,7 +251,7 @@ impl Probe {
         true
     }
 
-    /// Takes the result of the attempt that `token` names. Gives the new verdict if it changed.
+    /// Records the result of the attempt with ID `token`. Returns the new verdict if it changed.
     pub fn end(&mut self, token: u64, success: bool) -> Option<bool> {
         if self.in_flight != Some(token) {
             return None;
@@ -277,13 +276,13 @@ impl Probe {
         changed.then_some(success)
     }
 
-    /// Whether the attempt that `token` names is under way.
+    /// Whether the attempt with ID `token` is in flight.
     #[must_use]
     pub fn is_waiting_for(&self, token: u64) -> bool {
         self.in_flight == Some(token)
     }
 
-    /// Forgets an attempt whose container is gone.
+    /// Discards the in-flight attempt, because its container is gone.
     pub fn abandon(&mut self) {
         self.in_flight = None;
     }
@@ -379,7 +378,7 @@ mod tests {
         let spec = get(json!({"failureThreshold": 3, "successThreshold": 2, "periodSeconds": 1}));
         let mut probe = probe(Purpose::Readiness, spec);
         let mut verdicts = Vec::new();
-        // A new container is not ready, so that failing at first is no news.
+        // A new container starts as not ready, so initial failures do not change the verdict.
         for (second, success) in
             [true, true, false, false, true, false, false, false].into_iter().enumerate()
         {
@@ -407,7 +406,7 @@ mod tests {
         assert!(!readiness.begin(starting, 1, at(0)));
         assert!(startup.begin(starting, 2, at(0)));
         assert_eq!(startup.end(2, true), Some(true));
-        // Having passed, it is not asked again for this container.
+        // Once passed, the startup probe does not run again for this container.
         assert!(!startup.begin(target(1, 0), 3, at(1)));
         assert!(readiness.begin(target(1, 0), 4, at(1)));
     }

@@ -1,8 +1,5 @@
-//! A machine that is gone for good.
-//!
-//! Owns: forgetting a kubelet with everything that ran on its node.
-//! Always holds: no process, address or scratch folder of its pods is left; nobody tells the server.
-//! Deliberately does not know: what becomes of the Node and of volumes.
+//! Permanent loss of a node. Removes its kubelet and the processes, addresses and scratch directories of its pods,
+//! without notifying the API server.
 
 use jiff::Timestamp;
 
@@ -10,7 +7,7 @@ use super::{Kubelets, Location, Power};
 use crate::{api::ApiServer, controllers::cluster::Note, runtime::ContainerRuntime};
 
 impl Kubelets {
-    /// Takes the node away, with all that ran on it.
+    /// Removes a node's kubelet and everything that ran on the node.
     pub fn remove(
         &mut self,
         api: &mut ApiServer,
@@ -20,7 +17,7 @@ impl Kubelets {
         node: &str,
     ) {
         self.set_power(api, runtime, notes, now, node, Power::Off);
-        // What has ended by this is nobody's business any more; what ended elsewhere is.
+        // Drain the runtime's events. Exits on this node are ignored, but those on others must be handled.
         for observation in runtime.observe() {
             self.observe(api, runtime, notes, now, observation);
         }

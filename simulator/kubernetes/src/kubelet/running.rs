@@ -1,8 +1,6 @@
-//! The containers of a running pod: starting, restarting, probing and killing them.
+//! Starts, restarts, probes and kills the containers of a running pod.
 //!
-//! Owns: what follows from an exit and from a probe's verdict.
-//! Always holds: a container is started again only if its pod's policy says so, and after its pause.
-//! Deliberately does not know: volumes and sandboxes beyond what a start needs.
+//! Invariants: a container is restarted only if `restartPolicy` allows it, and only after its back-off.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -24,7 +22,7 @@ use crate::{
 };
 
 impl PodWorker {
-    /// Does one thing that is due in a container. Gives whether there was one.
+    /// Performs one due container start, kill or probe. Returns whether there was one.
     pub(super) fn step_containers(&mut self, context: &mut PodContext) -> bool {
         let now = context.now();
         for index in 0..self.containers.len() {
@@ -48,7 +46,7 @@ impl PodWorker {
         false
     }
 
-    /// Decides for every container that was seen to have ended, or could not be started.
+    /// Applies the restart policy to exited containers and retries those that failed to start.
     pub(super) fn revive(&mut self, context: &mut PodContext) {
         let policy = self.pod["spec"]["restartPolicy"].as_str().unwrap_or("Always").to_owned();
         let (mut ended, turn) = (0, self.turn());
@@ -60,7 +58,7 @@ impl PodWorker {
                 continue;
             }
             let Some(end) = container.seen_end() else {
-                // The init container before it has just succeeded.
+                // The preceding init container has just succeeded.
                 if container.state == State::Fresh && container.start_at.is_none() {
                     let at = context.after(context.timings.container_start);
                     self.containers[index].start_at = Some(at);
@@ -93,8 +91,8 @@ impl PodWorker {
             container.start_at = Some(context.after(context.timings.container_start));
             return;
         };
-        // What is found here is shown by the next pass only, as on a real node, where the status
-        // is written before containers are started.
+        // The back-off appears in the status only at the next sync, as on a real node, where the status is written
+        // before containers are started.
         container.look(now);
         let name = &container.name;
         let message = format!("Back-off restarting failed container {name} in pod {full}");
@@ -107,7 +105,7 @@ impl PodWorker {
         });
     }
 
-    /// Tries again what could not be started at all.
+    /// Retries a container that failed to start, subject to the image pull back-off.
     fn retry(&mut self, index: usize, context: &mut PodContext) {
         let now = context.now();
         let image = self.spec_of(index).text("/image").to_owned();
@@ -217,7 +215,7 @@ impl PodWorker {
         self.relist_at = Some(context.next_relist());
     }
 
-    /// Another attempt comes with a later pass over the pod.
+    /// Schedules a later pod sync that retries the container's start.
     fn retry_at(&mut self, index: usize, context: &mut PodContext) {
         let at = context.after(RETRY);
         self.containers[index].retry_at = Some(at);
@@ -244,7 +242,7 @@ impl PodWorker {
         false
     }
 
-    /// A container's process has ended.
+    /// Handles the exit of a container's process.
     pub(super) fn exited(
         &mut self,
         id: ContainerId,
@@ -274,7 +272,7 @@ impl PodWorker {
         self.finish_stop(context);
     }
 
-    /// A probe attempt has ended.
+    /// Handles the result of a probe attempt.
     pub(super) fn probed(
         &mut self,
         id: ContainerId,
@@ -337,7 +335,7 @@ impl PodWorker {
     }
 }
 
-/// A pause as Go spells durations: `10s`, `1m20s`, `5m0s`.
+/// Formats a duration as Go does: `10s`, `1m20s`, `5m0s`.
 fn spelled(pause: SignedDuration) -> String {
     let seconds = pause.as_secs();
     if seconds < 60 { format!("{seconds}s") } else { format!("{}m{}s", seconds / 60, seconds % 60) }

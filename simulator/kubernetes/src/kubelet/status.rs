@@ -1,9 +1,7 @@
-//! The status that a kubelet writes for a pod.
+//! Computes the pod status that a kubelet writes: phase, conditions and QoS class.
 //!
-//! Owns: phase, conditions and quality of service.
-//! Always holds: the status follows from what the kubelet has seen and the pod's object alone; a
-//! pod that has ended does not come back; conditions of others are kept.
-//! Deliberately does not know: how the kubelet came to see it.
+//! Invariants: the status depends only on the kubelet's observations and the pod object. A terminal phase never
+//! changes. Conditions set by other controllers are preserved.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -14,19 +12,19 @@ use crate::controllers::object::{Meta, set_condition, stamp};
 /// A pod as its kubelet sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodView {
-    /// Its init containers in the order of its spec.
+    /// The init containers, in spec order.
     pub inits: Vec<ContainerView>,
-    /// Its other containers in the order of its spec.
+    /// The regular containers, in spec order.
     pub containers: Vec<ContainerView>,
-    /// Its address, while it has a sandbox or ended with one.
+    /// The pod IP. It is kept after the pod terminates.
     pub ip: Option<String>,
-    /// Whether its sandbox is there.
+    /// Whether the pod's sandbox exists.
     pub sandbox: bool,
-    /// Address of its node.
+    /// The IP address of the pod's node.
     pub host_ip: String,
-    /// When the kubelet took it on.
+    /// The time at which the kubelet accepted the pod (`startTime`).
     pub start: Timestamp,
-    /// Whether no container will be started any more.
+    /// Whether the pod will start no more containers.
     pub terminal: bool,
 }
 
@@ -51,7 +49,7 @@ impl PodView {
     }
 }
 
-/// The status of a pod.
+/// Computes a pod's `status` from the kubelet's view of it.
 #[must_use]
 pub fn status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
     let before = pod.text("/status/phase");
@@ -96,7 +94,7 @@ fn are_initialized(view: &PodView) -> bool {
     view.inits.iter().all(has_succeeded)
 }
 
-/// One that has succeeded is ready, and none has ever started in the sense of a startup probe.
+/// Builds `initContainerStatuses`. An init container is `ready` once it succeeds, and never `started`.
 fn init_statuses(pod: &Value, view: &PodView) -> Value {
     let mut statuses = statuses_of(pod.items("/spec/initContainers"), &view.inits);
     for (status, container) in statuses.iter_mut().zip(&view.inits) {
@@ -207,7 +205,7 @@ fn containers_ready(pod: &Value, view: &PodView, phase: &str) -> (bool, &'static
     (false, "ContainersNotReady", message)
 }
 
-/// What keeps a pod from being ready whose containers are: conditions that others have to set.
+/// Returns a message that lists the pod's unmet readiness gates, or an empty string if all are met.
 fn unmet_gates(pod: &Value) -> String {
     let gates = pod.items("/spec/readinessGates").iter();
     let unmet = gates.filter_map(|gate| {
@@ -233,7 +231,7 @@ fn statuses_of(containers: &[Value], views: &[ContainerView]) -> Vec<Value> {
         .collect()
 }
 
-/// The class by requests and limits of all containers.
+/// Returns the pod's QoS class, derived from its containers' requests and limits unless already set.
 fn qos_class(pod: &Value) -> Value {
     let given = &pod["status"]["qosClass"];
     if given.is_string() {

@@ -1,24 +1,24 @@
-//! What a kubelet keeps of a container's last words.
+//! Computes the termination message of an exited container.
 //!
-//! Owns: the termination message of a container that has ended.
-//! Always holds: what the container wrote to `/dev/termination-log` counts, the last 4096 bytes of it
-//! (`tail.ReadAtMost` in the kubelet's `getTerminationMessage`). Where that is nothing, it is the end of its log:
-//! never more than the last 2048 bytes of the last 80 lines, and only if the container failed and its pod asks for
-//! it (Kubernetes documentation, "Customizing the termination message"). All containers of a pod share 12 KiB: of
-//! what is more than an equal part, the beginning is kept (`normalizeStatus` in its `status_manager.go`).
+//! The message is the last 4096 bytes of `/dev/termination-log` (`tail.ReadAtMost` in the kubelet's
+//! `getTerminationMessage`). If that file is empty, the container failed and the policy is `FallbackToLogsOnError`, it
+//! is the last 2048 bytes of the last 80 log lines (Kubernetes documentation, "Customizing the termination message"). A
+//! pod's containers share 12 KiB equally, and a longer message keeps its beginning (`normalizeStatus` in the kubelet's
+//! `status_manager.go`).
 
 use serde_json::Value;
 
-/// The most bytes that are taken from a log.
+/// The maximum number of bytes taken from the container log.
 const MOST_BYTES: usize = 2048;
-/// The most bytes that are taken from the file.
+/// The maximum number of bytes taken from `/dev/termination-log`.
 const MOST_WRITTEN: usize = 4096;
-/// The most bytes that a pod's containers may say together.
+/// The maximum combined size of a pod's termination messages, in bytes.
 const MOST_OF_A_POD: usize = 12 * 1024;
-/// The most lines that are taken from a log.
+/// The maximum number of lines taken from the container log.
 const MOST_LINES: usize = 80;
 
-/// The message of a container with this specification, one of so many in its pod, or nothing.
+/// Returns a container's termination message, which may be empty. `of` is the number of containers in the pod, and
+/// `written` is the content of `/dev/termination-log`.
 pub(super) fn message(
     container: &Value,
     of: usize,

@@ -1,8 +1,6 @@
-//! The volumes of a pod and where a container sees them.
+//! Resolves the contents of a pod's volumes and the mounts of its containers.
 //!
-//! Owns: what each volume of a pod holds now, and why one cannot be mounted yet.
-//! Always holds: a pod is mounted as a whole or not at all.
-//! Deliberately does not know: how often mounted files are brought up to date.
+//! Invariants: either all volumes of a pod are mounted or none is.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +19,7 @@ use crate::{
     runtime::Volume,
 };
 
-/// Why a volume is not mounted; the text is that of the kubelet's `FailedMount` event.
+/// A failure to mount a volume. Displays as the message of the kubelet's `FailedMount` event.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("MountVolume.SetUp failed for volume \"{volume}\" : {why}")]
 pub struct NotMounted {
@@ -31,10 +29,11 @@ pub struct NotMounted {
 
 type Files = BTreeMap<String, Vec<u8>>;
 
-/// What every volume of a pod holds, by the volume's name.
+/// Returns the current contents of a pod's volumes, by volume name.
 ///
 /// # Errors
-/// For the first volume that cannot be mounted.
+///
+/// Fails on the first volume that cannot be mounted.
 pub fn contents(
     api: &ApiServer,
     pod: &Value,
@@ -51,10 +50,11 @@ pub fn contents(
         .collect()
 }
 
-/// Where a container sees its volumes: path to content.
+/// Returns the contents of a container's volume mounts, by mount path.
 ///
 /// # Errors
-/// When a mount is not modelled.
+///
+/// Fails if a mount is invalid or not modelled.
 pub fn mounts(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
@@ -62,7 +62,7 @@ pub fn mounts(
     mounts_with(container, volumes, &BTreeMap::new())
 }
 
-/// The same, with the variables that a `subPathExpr` may name.
+/// Like [`container_mounts`], but expands `subPathExpr` with the given environment variables.
 pub(super) fn mounts_with(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
@@ -96,7 +96,7 @@ pub(super) fn mounts_with(
     Ok(mounts)
 }
 
-/// Mounts one file. The folder around it holds it and its like.
+/// Mounts a single file by adding it to a file volume at its parent directory.
 fn single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Option<&Vec<u8>>) {
     let Some((folder, name)) = path.rsplit_once('/') else {
         return;
@@ -107,7 +107,7 @@ fn single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Optio
     }
 }
 
-/// Whether a mount of this container follows its volume's changes: one of a single file never does.
+/// Whether the mount at `path` receives updates to its volume. A `subPath` mount never does.
 #[must_use]
 pub fn follows(container: &Value, path: &str) -> bool {
     container.items("/volumeMounts").iter().any(|mount| {
@@ -202,7 +202,7 @@ fn projected(
     for part in source.items("/sources") {
         if part["serviceAccountToken"].is_object() {
             let path = part["serviceAccountToken"].text("/path");
-            // The simulated server asks nobody for a token, so that any will do.
+            // The simulated API server does not check tokens, so any value works.
             all.insert(path.to_owned(), b"simulated".to_vec());
             continue;
         }

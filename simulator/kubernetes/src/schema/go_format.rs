@@ -1,9 +1,8 @@
-//! JSON values as Go's `%v` prints them, for error texts that show a part of a patch.
-//!
+//! Formats JSON values like Go's `%v`, for error messages that quote part of a patch.
 
 use serde_json::Value;
 
-/// `map[a:1 b:[x y]]`.
+/// Formats a JSON value like Go's `%v`, for example `map[a:1 b:[x y]]`.
 pub(super) fn go_format(value: &Value) -> String {
     match value {
         Value::Null => "<nil>".to_owned(),

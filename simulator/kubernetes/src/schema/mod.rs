@@ -1,8 +1,7 @@
-//! What an API server knows about the shape of objects: patches, field ownership, CRD schemas.
+//! Schema-aware operations of the API server: JSON, merge and strategic merge patches; server-side apply with
+//! `managedFields`; and defaulting, pruning and validation by a CRD's structural schema.
 //!
-//! Owns: JSON, merge and strategic-merge patches; server-side apply with its `managedFields`;
-//! defaulting, pruning and validation by the structural schema of a CRD.
-//! Always holds: everything here is a pure function of JSON values; the time is an argument.
+//! Invariants: all functions are pure. The time is passed as an argument.
 
 mod go_format;
 mod ownership;

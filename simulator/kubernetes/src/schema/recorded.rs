@@ -1,7 +1,7 @@
-//! What a real Kubernetes 1.34 answered, against what is answered here.
+//! Conformance tests against responses recorded from a real Kubernetes 1.34 API server.
 //!
-//! The files beside this one hold requests and answers as they were, one step per line. Each step
-//! is replayed on the real object before it, so that one wrong answer does not spoil the next.
+//! The files in `recorded/` hold one request and response per line. Each step is replayed on the preceding recorded
+//! object, so one mismatch does not affect later steps.
 
 use jiff::{Span, Timestamp};
 use serde_json::{Value, json};
@@ -26,7 +26,8 @@ fn schema_of(scenario: &Value) -> TypeSchema {
     }
 }
 
-/// The time of a step: that of its own entry, or much later if nothing should change.
+/// Builds a step's field manager. Its time is that of the recorded `managedFields` entry, or far in the future if
+/// nothing should change.
 fn manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
@@ -50,7 +51,7 @@ fn manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     }
 }
 
-/// Without what storage adds, who manages what, and empty maps, which built-in types leave out.
+/// Returns the object without server-set metadata, `managedFields` and empty metadata maps, which built-in types omit.
 fn content(object: &Value) -> Value {
     let mut object = object.clone();
     let metadata = object["metadata"].as_object_mut().unwrap();
@@ -60,7 +61,7 @@ fn content(object: &Value) -> Value {
     object
 }
 
-/// Where two values differ, in a form that people can read.
+/// Appends a readable description of each difference between two values to `all`.
 fn differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String>) {
     match (found, expected) {
         (Value::Object(a), Value::Object(b)) => {
@@ -68,7 +69,7 @@ fn differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String
                 let path = format!("{path}/{name}");
                 match (a.get(name), b.get(name)) {
                     (Some(a), Some(b)) => differences(a, b, &path, all),
-                    (Some(a), None) => all.push(format!("{path}: {a} too much")),
+                    (Some(a), None) => all.push(format!("{path}: unexpected {a}")),
                     (_, b) => all.push(format!("{path}: missing {}", b.unwrap())),
                 }
             }
@@ -80,7 +81,7 @@ fn differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String
         }
         (Value::Array(a), Value::Array(b)) => {
             for item in a.iter().filter(|item| !b.contains(item)) {
-                all.push(format!("{path}: {item} too much"));
+                all.push(format!("{path}: unexpected {item}"));
             }
             for item in b.iter().filter(|item| !a.contains(item)) {
                 all.push(format!("{path}: missing {item}"));
@@ -106,7 +107,7 @@ fn replay(scenario: &Value) {
     for (i, step) in scenario["steps"].as_array().unwrap().iter().enumerate() {
         let what = format!("{} step {i}: {} by {}", scenario["name"], step["op"], step["manager"]);
         let expected = step.get("result");
-        // Controllers of the real cluster wrote in between.
+        // The real cluster's controllers may have changed the object between steps.
         before = step.get("before").cloned().or(before);
         let manager = manager(step, api_version, before.as_ref());
         if step["op"] == "apply" {
@@ -120,7 +121,7 @@ fn replay(scenario: &Value) {
                         structure.prune(&mut found);
                         structure.default(&mut found);
                         if manager.subresource == "status" {
-                            // The endpoint takes the status only; that is the server's part.
+                            // The status endpoint ignores `spec`; the API server enforces that, not `apply`.
                             found["spec"] = expected["spec"].clone();
                         }
                         assert_same(&found, &content(expected), &what);
@@ -132,7 +133,7 @@ fn replay(scenario: &Value) {
                         expected.split_once("Kind=Gadget): ").unwrap_or(("", expected));
                     assert_eq!(error.to_string(), expected, "{what}");
                 }
-                // What is valid as far as types go may be refused by validation.
+                // A configuration that type-checks may still be rejected by validation.
                 (Ok(_), None) => assert_ne!(step["code"], 409, "{what}"),
                 (answer, _) => panic!("{what}: {answer:?}"),
             }
@@ -146,8 +147,8 @@ fn replay(scenario: &Value) {
     }
 }
 
-/// What the server does after an apply: defaults, which the recorded answer has, and no write if
-/// nothing but times is new.
+/// Mimics the API server after an apply: takes the defaults from the recorded response, and restores the old timestamps
+/// if nothing else changed.
 fn settled(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
@@ -181,8 +182,8 @@ fn track(
     assert_managers(&found, after, what);
 }
 
-/// Admission and the allocation of addresses come after ownership has been settled on a create,
-/// so nobody owns what they add.
+/// Removes the fields that admission and IP allocation add on a create. They are added after ownership is computed, so
+/// no manager owns them.
 fn drop_late_additions(object: &mut Value) {
     let (parent, added): (&str, &[&str]) = match object["kind"].as_str().unwrap() {
         "PersistentVolumeClaim" => ("metadata", &["finalizers"]),
@@ -208,7 +209,7 @@ fn patches(before: Option<&Value>, step: &Value, schema: &TypeSchema, what: &str
     match (answer, step.get("result")) {
         (Ok(found), Some(expected)) => {
             let (found, expected) = (content(&found), content(expected));
-            // Defaults that the real server added are not this function's to add.
+            // Ignore the defaults that the real server added; patching does not apply defaults.
             assert_same(&found, &intersect(&expected, &found), what);
         }
         (Err(error), None) => assert_eq!(error.to_string(), step["error"], "{what}"),
@@ -216,7 +217,7 @@ fn patches(before: Option<&Value>, step: &Value, schema: &TypeSchema, what: &str
     }
 }
 
-/// `object` without the fields that `like` does not have.
+/// Returns `object` restricted to the fields that `like` also has.
 fn intersect(object: &Value, like: &Value) -> Value {
     match (object, like) {
         (Value::Object(object), Value::Object(like)) => {
@@ -315,7 +316,7 @@ fn schemas_are_refused_with_the_words_of_a_real_server() {
                 let text = |name: &str| cause[name].as_str().unwrap();
                 let expected = format!("{}: {}", text("field"), text("message"));
                 let found = format!("spec.validation.{error}");
-                // Go and Rust explain bad expressions in words of their own.
+                // The Go and Rust libraries word their errors for invalid expressions differently.
                 let until = ["isn't: ", "compilation failed: "];
                 let cut = until.iter().find_map(|mark| Some(expected.find(mark)? + mark.len()));
                 let length = cut.unwrap_or(expected.len());

@@ -1,8 +1,6 @@
-//! Whether a pod can run on a node at all.
+//! Scheduler filters, which decide whether a pod can run on a node.
 //!
-//! Owns: the filters, and the words for each refusal.
-//! Always holds: a refusal names the first filter that fails, in the scheduler's order.
-//! Deliberately does not know: which of several nodes is best.
+//! Invariants: a node is rejected with the first filter that fails, in kube-scheduler's order.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -17,7 +15,7 @@ use crate::{
     controllers::{cluster::Cluster, object::Meta, pods},
 };
 
-/// Why a node is not for a pod, as the scheduler of Kubernetes 1.34 words it.
+/// The reason a node cannot run a pod. Displays as the message of the Kubernetes 1.34 scheduler.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Refusal {
     Unschedulable,
@@ -51,8 +49,8 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// The pods that have a node, as they matter to one that has none. What does not depend on the node
-/// that is looked at is found once: there may be thousands of pods, and dozens of nodes.
+/// An index of the scheduled pods, used to filter nodes for one pending pod. It is built once rather than per node,
+/// because there may be thousands of pods and dozens of nodes.
 pub(super) struct Near<'a> {
     pub(super) placed: &'a [Placed],
     by_node: BTreeMap<&'a str, Vec<&'a Placed>>,
@@ -73,15 +71,13 @@ impl<'a> Near<'a> {
     }
 }
 
-/// The claims of a pod, sorted by whether they have a volume.
+/// A pod's PVCs, split into bound and unbound.
 pub(super) struct Claims {
     pub(super) unbound: Vec<Arc<Value>>,
     bound: Vec<Arc<Value>>,
 }
 
-/// Reads the claims of a pod.
-///
-/// The error says why no node is any good.
+/// Looks up the PVCs of a pod. An error says why the pod cannot be scheduled on any node.
 pub(super) fn claims(cluster: &Cluster, pod: &Value) -> Result<Claims, String> {
     let (mut bound, mut unbound) = (Vec::new(), Vec::new());
     for name in pods::claims(pod) {
@@ -117,7 +113,7 @@ fn waits_for_consumer(cluster: &Cluster, claim: &Value) -> bool {
         .is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer")
 }
 
-/// Why the node is not for the pod, if it is not.
+/// Runs the scheduler's filters and returns the first failure, or `None` if the pod fits the node.
 pub(super) fn refusal(
     cluster: &Cluster,
     pod: &Value,
@@ -153,7 +149,7 @@ pub(super) fn refusal(
     (!affinity::apart(node, &near.repelled)).then_some(Refusal::PodAntiAffinity)
 }
 
-/// Whether every volume that the pod has can be reached from the node.
+/// Whether the node satisfies the node affinity of every bound volume.
 fn volumes_reach(cluster: &Cluster, node: &Value, claims: &Claims) -> bool {
     let reached = |claim: &Arc<Value>| {
         let volume = cluster.get(&PERSISTENT_VOLUMES, "", claim.text("/spec/volumeName"));
@@ -165,7 +161,7 @@ fn volumes_reach(cluster: &Cluster, node: &Value, claims: &Claims) -> bool {
     claims.bound.iter().all(reached)
 }
 
-/// Whether no volume is being made for another node; it is waited for there.
+/// Whether the unbound PVCs can be provisioned on this node, that is, none has selected another.
 fn volumes_can_be_made(node: &Value, claims: &Claims) -> bool {
     claims
         .unbound

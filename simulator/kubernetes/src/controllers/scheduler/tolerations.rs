@@ -1,8 +1,7 @@
-//! Taints of nodes and the pods that tolerate them.
+//! Matches pod tolerations against node taints.
 //!
-//! Owns: whether, and for how long, a pod tolerates a taint.
-//! Always holds: a pod that says nothing about silent nodes stands them for 300 seconds, which is
-//! what the server's admission writes into every pod.
+//! A pod without a matching toleration tolerates the `unreachable` and `not-ready` taints for 300 seconds, the default
+//! that the API server's admission adds to every pod.
 
 use serde_json::Value;
 
@@ -11,18 +10,18 @@ use crate::controllers::object::Meta;
 const SILENT: [&str; 2] = ["node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"];
 const DEFAULT_SECONDS: i64 = 300;
 
-/// How long a pod stands a taint that evicts.
+/// The length of time for which a pod tolerates a `NoExecute` taint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tolerated {
-    /// Not at all.
+    /// The pod is evicted immediately.
     Never,
-    /// For so many seconds after the taint was set.
+    /// The pod is evicted this many seconds after the taint was added.
     Seconds(i64),
-    /// As long as it is there.
+    /// The taint never evicts the pod.
     Forever,
 }
 
-/// How long the pod stands a taint with effect `NoExecute`.
+/// Returns how long the pod tolerates a taint with effect `NoExecute`.
 #[must_use]
 pub fn tolerated_for(pod: &Value, taint: &Value) -> Tolerated {
     let matching: Vec<&Value> = pod
@@ -38,7 +37,7 @@ pub fn tolerated_for(pod: &Value, taint: &Value) -> Tolerated {
     seconds.min().map_or(Tolerated::Forever, |seconds| Tolerated::Seconds(seconds.max(0)))
 }
 
-/// Whether the pod may be put on a node with this taint.
+/// Whether the pod may be scheduled on a node with this taint.
 #[must_use]
 pub fn admits(pod: &Value, taint: &Value) -> bool {
     taint["effect"] == "PreferNoSchedule"

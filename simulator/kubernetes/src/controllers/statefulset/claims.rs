@@ -1,20 +1,18 @@
-//! Who owns the claims of a StatefulSet, by its retention policy.
+//! Computes the owner references of a StatefulSet's PVCs from its retention policy.
 //!
-//! Owns: which owner references a claim should carry, and whether a claim is left over.
-//! Always holds: references of strangers are not touched; a claim that names an earlier incarnation
-//! of its set or pod is left alone, since the garbage collector will take it.
-//! Deliberately does not know: what is stored in the volume behind a claim.
+//! Invariants: references to other owners are preserved. A PVC owned by an earlier set or pod of the same name is left
+//! for the garbage collector.
 
 use serde_json::Value;
 
 use crate::controllers::object::{Meta, Owner, controller_reference};
 
-/// What the set wants to happen to its claims.
+/// A StatefulSet's `persistentVolumeClaimRetentionPolicy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Retention {
-    /// Delete the claim with its set.
+    /// Whether PVCs are deleted with the StatefulSet.
     pub(super) delete_with_set: bool,
-    /// Delete the claim when its pod is scaled away.
+    /// Whether a PVC is deleted when a scale-down removes its pod.
     pub(super) delete_when_scaled: bool,
 }
 
@@ -32,13 +30,13 @@ impl Retention {
     }
 }
 
-/// Whether the claim belongs to an earlier pod of the same name and will soon go.
+/// Whether the PVC is owned by an earlier pod of the same name and will be garbage collected.
 pub(super) fn is_stale(claim: &Value, pod_name: &str, pod_uid: &str) -> bool {
     names_other(claim, POD, pod_name, pod_uid)
 }
 
-/// The owner references that the claim should carry, when they are not what it carries.
-/// `pod_uid` is empty for a pod that does not exist yet.
+/// Returns the owner references that the PVC should have, or `None` if it needs no update. `pod_uid` is empty for a pod
+/// that does not exist yet.
 pub(super) fn corrected_owners(
     claim: &Value,
     set: &Value,

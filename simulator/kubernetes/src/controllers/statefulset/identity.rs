@@ -1,7 +1,6 @@
-//! Who a pod of a StatefulSet is: its name, its ordinal, its labels, its claims.
+//! The stable identity of a StatefulSet's pod: name, ordinal, labels and PVCs.
 //!
-//! Owns: turning a set and an ordinal into a pod and its claims.
-//! Always holds: the same set and ordinal give the same name, host name and claim names for ever.
+//! Invariants: a given set and ordinal always yield the same pod name, hostname and PVC names.
 
 use serde_json::{Map, Value, json};
 
@@ -11,32 +10,31 @@ use crate::controllers::object::{Meta, controller_reference, object_at};
 pub(super) const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 /// Label with the pod's ordinal.
 pub(super) const POD_INDEX: &str = "apps.kubernetes.io/pod-index";
-/// Label with the name of the revision that the pod was made from.
+/// Label with the name of the ControllerRevision that the pod was created from.
 pub(super) const REVISION: &str = "controller-revision-hash";
 
-/// The ordinal in a pod's name, when the name is one that `set` would give.
+/// Parses the ordinal from a pod name of the form `<set>-<ordinal>`.
 pub(super) fn ordinal(set: &str, pod: &str) -> Option<i64> {
     let digits = pod.strip_prefix(set)?.strip_prefix('-')?;
     let number = digits.chars().all(|digit| digit.is_ascii_digit());
     number.then(|| digits.parse().ok()).flatten()
 }
 
-/// The pod's name.
 pub(super) fn pod_name(set: &Value, ordinal: i64) -> String {
     format!("{}-{ordinal}", set.name())
 }
 
-/// The name of the claim that a template gives to an ordinal.
+/// Returns the name of the PVC for a volume claim template and ordinal.
 pub(super) fn claim_name(set: &Value, template: &Value, ordinal: i64) -> String {
     format!("{}-{}-{ordinal}", template.name(), set.name())
 }
 
-/// The revision that a pod was made from.
+/// Returns the name of the ControllerRevision that a pod was created from.
 pub(super) fn revision(pod: &Value) -> &str {
     pod.label(REVISION).unwrap_or_default()
 }
 
-/// A new pod of the set, made from `template`.
+/// Builds the set's pod for `ordinal` from `template`.
 pub(super) fn pod(set: &Value, template: &Value, revision: &str, ordinal: i64) -> Value {
     let name = pod_name(set, ordinal);
     let mut pod = json!({
@@ -61,12 +59,12 @@ pub(super) fn pod(set: &Value, template: &Value, revision: &str, ordinal: i64) -
     pod
 }
 
-/// Whether labels and volumes of an existing pod are what its ordinal asks for.
+/// Whether an existing pod has the name label and the volumes that its ordinal requires.
 pub(super) fn matches(set: &Value, pod: &Value, ordinal: i64) -> bool {
     pod.label(POD_NAME) == Some(pod.name()) && storage_matches(set, pod, ordinal)
 }
 
-/// Makes labels and volumes of an existing pod what its ordinal asks for.
+/// Resets the identity labels and volumes of an existing pod to match its ordinal.
 pub(super) fn repair(set: &Value, pod: &mut Value, ordinal: i64) {
     let name = pod.name().to_owned();
     set_identity_labels(pod, &name, ordinal);
@@ -75,7 +73,7 @@ pub(super) fn repair(set: &Value, pod: &mut Value, ordinal: i64) {
     }
 }
 
-/// The claims that a pod of this ordinal needs.
+/// Builds the PVCs for `ordinal` from the set's volume claim templates.
 pub(super) fn claims(set: &Value, ordinal: i64) -> Vec<Value> {
     set.items("/spec/volumeClaimTemplates")
         .iter()

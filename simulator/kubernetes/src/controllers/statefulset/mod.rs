@@ -1,8 +1,6 @@
-//! The StatefulSet controller.
+//! The StatefulSet controller, which manages each set's pods, PVCs and ControllerRevisions.
 //!
-//! Owns: pods, claims and revisions of StatefulSets.
-//! Always holds: at most one pod for an ordinal; a pod's claims are made before it.
-//! Deliberately does not know: where pods run, or what they do.
+//! Invariants: there is at most one pod per ordinal, and a pod's PVCs are created before the pod.
 
 mod claims;
 mod identity;
@@ -29,7 +27,7 @@ use crate::{
     },
 };
 
-/// Keeps the pods of every StatefulSet as the set wants them.
+/// The controller that reconciles the pods of every StatefulSet with its spec.
 #[derive(Debug, Default)]
 pub struct StatefulSets;
 
@@ -69,7 +67,7 @@ impl Controller for StatefulSets {
     }
 }
 
-/// The sets that would take in a pod that nobody owns.
+/// Returns the StatefulSets whose selector matches an orphaned pod.
 fn selecting(api: &ApiServer, pod: &Value) -> Vec<Key> {
     api.list(&STATEFUL_SETS, Some(pod.namespace()))
         .iter()
@@ -78,7 +76,7 @@ fn selecting(api: &ApiServer, pod: &Value) -> Vec<Key> {
         .collect()
 }
 
-/// The set's pods, after taking in orphans that it selects and letting go of what it no longer does.
+/// Returns the set's pods, after adopting matching orphans and releasing pods that no longer match.
 fn own_pods(cluster: &mut Cluster, set: &Value) -> Result<Vec<Arc<Value>>, ApiError> {
     let mut own = Vec::new();
     for pod in cluster.list(&PODS, Some(set.namespace())) {
@@ -125,7 +123,7 @@ fn sync(cluster: &mut Cluster, set: &Arc<Value>, pods: &[Arc<Value>]) -> Result<
     Ok(next_look(cluster, &wanted, pods))
 }
 
-/// A set with `minReadySeconds` is looked at again after that time, ready pods or not.
+/// Requeues the set after `minReadySeconds`, if that is set and not all replicas are available.
 fn next_look(cluster: &Cluster, wanted: &Wanted, pods: &[Arc<Value>]) -> Again {
     use crate::controllers::pods::is_available;
     let now = cluster.now();
@@ -233,7 +231,7 @@ fn repair(cluster: &mut Cluster, set: &Value, pod: &Value, ordinal: i64) -> Resu
     result
 }
 
-/// Makes the claims that are missing. A claim that is going away is an error: try again later.
+/// Creates the missing PVCs of an ordinal. Fails if one is terminating, so that the set is retried.
 fn ensure_claims(cluster: &mut Cluster, set: &Value, ordinal: i64) -> Result<(), ApiError> {
     let mut failures = Vec::new();
     for claim in identity::claims(set, ordinal) {

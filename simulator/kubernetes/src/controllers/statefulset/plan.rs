@@ -1,8 +1,8 @@
-//! Which pods of a StatefulSet to create, to delete and to repair now.
+//! Plans which pods of a StatefulSet to create, delete or repair, covering ordered and parallel pod management, scaling
+//! and rolling updates.
 //!
-//! Owns: the rules of ordered and of parallel sets, of scaling, and of rolling updates.
-//! Always holds: the plan follows from the set, its pods and the time alone; scaling goes before
-//! updating; a set that is being deleted gets no plan.
+//! Invariants: the plan depends only on the set, its pods and the time. Scaling precedes updating. A terminating set
+//! gets an empty plan.
 
 use std::{cmp::Reverse, collections::BTreeMap, collections::BTreeSet, ops::Range, sync::Arc};
 
@@ -12,18 +12,18 @@ use serde_json::Value;
 use super::identity;
 use crate::controllers::{object::Meta, pods};
 
-/// The most pods that the controller creates for one set. Kubernetes has no such limit, but here
-/// all pods share the memory of one process. A larger set never gets all its replicas.
+/// The maximum number of pods created for one set. Kubernetes has no such limit, but simulated pods share the memory of
+/// one process. A larger set never gets all its replicas.
 const MAX_PODS: i64 = 256;
 
-/// What a set asks for, read once.
+/// The StatefulSet fields that planning needs, parsed once per reconcile.
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
     pub(super) start: i64,
     pub(super) replicas: i64,
     pub(super) ordered: bool,
     pub(super) rolling: bool,
-    /// `None`: no partition was given, which is not the same as a partition of 0 for new pods.
+    /// The rolling update partition. For new pods, `None` behaves differently from a partition of 0.
     pub(super) partition: Option<i64>,
     pub(super) min_ready: i64,
     deleting: bool,
@@ -54,27 +54,27 @@ impl Wanted {
     }
 }
 
-/// One thing to do. They are done in order; the first that fails ends the pass.
+/// One action of the StatefulSet controller. Steps run in order; the first failure ends the pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Make the claims and the pod of this ordinal.
+    /// Create the PVCs and the pod of this ordinal.
     Create(i64),
     /// Delete the pod of this name.
     Delete(String),
-    /// The pod waits: make what is missing of its claims.
+    /// Create the missing PVCs of the pending pod with this ordinal.
     EnsureClaims(i64),
-    /// Bring labels, volumes and the claims' owners of this pod back in line.
+    /// Restore the labels, volumes and PVC owner references of the pod with this ordinal.
     Repair(i64),
-    /// Bring the owners of the claims of a pod that has to go in line with the retention policy.
+    /// Apply the retention policy to the PVCs of a pod that is being scaled away.
     RetainClaims(i64),
-    /// Delete the pod of this name, for an update.
+    /// Delete the pod of this name for a rolling update.
     Replace(String),
 }
 
-/// The pods of one set, sorted into those that should be and those that should not.
+/// A StatefulSet's pods, split into replicas and condemned pods (outside the ordinal range).
 pub(super) struct Pods {
     pub(super) replicas: BTreeMap<i64, Arc<Value>>,
-    /// Highest ordinal first.
+    /// Pods to remove in a scale-down, highest ordinal first.
     pub(super) condemned: Vec<(i64, Arc<Value>)>,
 }
 
@@ -96,8 +96,8 @@ impl Pods {
     }
 }
 
-/// Decides the next steps. `stale` holds the ordinals whose claim still belongs to an earlier
-/// pod: nothing is created for them until it is gone.
+/// Plans the next steps for a StatefulSet. `stale` holds the ordinals whose PVC is still owned by an earlier pod; no
+/// pod is created for them until that PVC is gone.
 pub(super) fn plan(
     wanted: &Wanted,
     pods: &Pods,
@@ -122,7 +122,7 @@ pub(super) fn plan(
     steps
 }
 
-/// Whether an ordered set may go on to its next pod.
+/// Whether an `OrderedReady` set may proceed to its next pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Flow {
     Go,
@@ -207,11 +207,12 @@ fn first_unavailable<'a>(wanted: &Wanted, pods: &'a Pods, now: Timestamp) -> Opt
         .map(|pod| pod.name())
 }
 
-/// One pod at a time, highest ordinal first, and none while a newer one is not available.
+/// Picks the next pod to replace in a rolling update: one at a time, highest ordinal first, and none while a pod with a
+/// higher ordinal is unavailable.
 fn replace(wanted: &Wanted, pods: &Pods, update_revision: &str, now: Timestamp) -> Option<Step> {
     let first = wanted.start + wanted.partition.unwrap_or(0);
     for ordinal in (first..wanted.start + wanted.replicas).rev() {
-        // A pod that this very pass creates is not available yet.
+        // A pod that is created in this pass is not available yet.
         let pod = pods.replicas.get(&ordinal)?;
         if identity::revision(pod) != update_revision && !pod.is_terminating() {
             return Some(Step::Replace(pod.name().to_owned()));
@@ -321,7 +322,7 @@ mod tests {
     #[test]
     fn an_ordered_set_does_not_remove_a_pod_while_another_is_sick() {
         let pods = [pod(0, "Running", true), pod(1, "Running", false), pod(2, "Pending", false)];
-        // The sickest with the lowest ordinal may go, but it is not the highest.
+        // Only the unhealthy pod with the lowest ordinal may be deleted, and it is not next in order.
         assert_eq!(steps(&set(1, "OrderedReady"), &pods), []);
         assert_eq!(steps(&set(1, "OrderedReady"), &pods[..2]), [delete(1)]);
     }

@@ -1,9 +1,7 @@
-//! The revisions of a StatefulSet: snapshots of its pod template.
+//! Creates, numbers and prunes a StatefulSet's ControllerRevisions (snapshots of its pod template).
 //!
-//! Owns: ControllerRevisions, their names and numbers, and how many are kept.
-//! Always holds: equal templates are one revision; going back to an old template gives it the
-//! newest number again.
-//! Deliberately does not know: which pods run which revision beyond what the caller says.
+//! Invariants: equal templates share one revision. Rolling back to an old template gives its revision the highest
+//! number.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,7 +18,7 @@ use crate::{
 
 const HASH: &str = "controller.kubernetes.io/hash";
 
-/// The revisions that matter in one pass.
+/// A StatefulSet's current and update ControllerRevisions, with its revision history.
 pub(super) struct Revisions {
     pub(super) current: Arc<Value>,
     pub(super) update: Arc<Value>,
@@ -28,7 +26,7 @@ pub(super) struct Revisions {
     all: Vec<Arc<Value>>,
 }
 
-/// Finds the current and the newest revision of a set, and makes the newest if it is not there.
+/// Finds a set's current and update revisions, creating the update revision if it is missing.
 pub(super) fn resolve(cluster: &mut Cluster, set: &Value) -> Result<Revisions, ApiError> {
     let mut all = list(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
@@ -54,7 +52,7 @@ pub(super) fn resolve(cluster: &mut Cluster, set: &Value) -> Result<Revisions, A
     Ok(Revisions { current, update, collisions, all })
 }
 
-/// The pod template that a revision holds.
+/// Returns the pod template stored in a ControllerRevision.
 pub(super) fn template(revision: &Value) -> Value {
     let mut template = revision["data"]["spec"]["template"].clone();
     if let Some(template) = template.as_object_mut() {
@@ -63,7 +61,7 @@ pub(super) fn template(revision: &Value) -> Value {
     template
 }
 
-/// Deletes the oldest revisions that nothing uses, beyond the set's limit.
+/// Deletes the oldest unused revisions in excess of `revisionHistoryLimit`.
 pub(super) fn truncate(
     cluster: &mut Cluster,
     set: &Value,
@@ -151,7 +149,7 @@ fn data(set: &Value) -> Value {
     json!({"spec": {"template": template}})
 }
 
-/// FNV-1 over the data, spelled without vowels as all generated names are.
+/// Hashes revision data with FNV-1 and encodes it without vowels, like all generated names.
 fn hash(data: &Value, collisions: i64) -> String {
     const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let text = format!("{data}{collisions}");

@@ -1,8 +1,4 @@
-//! What a StatefulSet reports about its pods.
-//!
-//! Owns: the counts and revisions in `status`.
-//! Always holds: a status is written only when something in it differs.
-//! Deliberately does not know: why pods are as they are.
+//! Computes the replica counts and revision names in a StatefulSet's `status`.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -10,14 +6,14 @@ use serde_json::{Value, json};
 use super::{identity, plan::Wanted};
 use crate::controllers::{object::Meta, pods};
 
-/// The revisions that a status speaks of.
+/// The revision names and collision count reported in a StatefulSet's status.
 pub(super) struct Revisions<'a> {
     pub(super) current: &'a str,
     pub(super) update: &'a str,
     pub(super) collisions: i64,
 }
 
-/// The status that the set should have.
+/// Computes a StatefulSet's status from its pods.
 pub(super) fn status<'a>(
     set: &Value,
     wanted: &Wanted,
@@ -54,7 +50,7 @@ pub(super) fn status<'a>(
         "currentRevision": current_revision, "updateRevision": revisions.update,
         "collisionCount": revisions.collisions,
     });
-    // The server does not write zeros of these.
+    // The API server omits these fields when they are zero.
     for (field, count) in
         [("readyReplicas", ready), ("currentReplicas", current), ("updatedReplicas", updated)]
     {
@@ -68,7 +64,7 @@ pub(super) fn status<'a>(
     status
 }
 
-/// Whether the difference is worth a write.
+/// Whether the status has changed enough to be written. A missing count equals zero.
 pub(super) fn differs(old: &Value, new: &Value) -> bool {
     let generation = |status: &Value| status["observedGeneration"].as_i64().unwrap_or(0);
     let same = |field: &str| {

@@ -1,8 +1,6 @@
-//! Making volumes for claims, and binding the two.
+//! Provisions, binds, expands and reclaims PersistentVolumes.
 //!
-//! Owns: provisioning with its delay, binding, growing, and reclaiming.
-//! Always holds: one volume for one claim, named after the claim's UID.
-//! Deliberately does not know: pods; a claim that waits for one says so by its storage class.
+//! Invariants: each PVC gets one volume, named after the PVC's UID.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -25,36 +23,36 @@ use crate::{
     },
 };
 
-/// Makes and binds volumes.
+/// The controller that provisions PersistentVolumes and binds them to PVCs.
 pub struct Binder {
     provision: Delay,
     draw: Draw,
-    /// Claims that are being worked on, by UID.
+    /// Provisioning operations in progress, by PVC UID.
     begun: BTreeMap<String, Begun>,
-    /// Volumes whose content is to be thrown away.
+    /// Names of the volumes whose data must be deleted.
     deletes: Arc<Mutex<Vec<String>>>,
 }
 
-/// A claim whose volume is being made.
+/// An unfinished provisioning operation for one PVC.
 struct Begun {
-    /// When the volume will be there.
+    /// The time at which provisioning completes.
     ready: Timestamp,
-    /// The claim as it was read. Binding writes the claim; when somebody else has written it
-    /// meanwhile that write conflicts, and the real controller tries again only at its next resync.
+    /// The PVC's `resourceVersion` when it was read. If the PVC changes meanwhile, the binding write conflicts, and the
+    /// real controller retries only at its next resync.
     resource_version: String,
 }
 
 /// The real controller's `--pvclaimbinder-sync-period`.
 const RESYNC_SECONDS: i64 = 15;
 
-/// The next time at which every claim is looked at again.
+/// Returns the time of the next periodic resync of all PVCs.
 fn next_resync(now: Timestamp) -> Timestamp {
     let rest = RESYNC_SECONDS - now.as_second().rem_euclid(RESYNC_SECONDS);
     now + SignedDuration::from_secs(rest)
 }
 
 impl Binder {
-    /// A binder that leaves the names of volumes to throw away in `deletes`.
+    /// Creates a binder that appends to `deletes` the names of volumes whose data must be deleted.
     pub fn new(timings: &Timings, deletes: &Arc<Mutex<Vec<String>>>) -> Self {
         Self {
             provision: timings.provision,
@@ -121,7 +119,7 @@ impl Controller for Binder {
 }
 
 impl Binder {
-    /// Makes a volume for a claim once it is known where it is needed.
+    /// Provisions and binds a volume for a PVC. With `WaitForFirstConsumer`, waits for a selected node.
     fn provide(&mut self, cluster: &mut Cluster, claim: &Value) -> Result<Again, ApiError> {
         let class_name = class_of(claim);
         let Some(class) = cluster.get(&STORAGE_CLASSES, "", class_name) else {
@@ -188,7 +186,7 @@ impl Binder {
     }
 }
 
-/// The node that was chosen is gone: the provisioner gives the choice back to the scheduler.
+/// Removes the selected-node annotation of a PVC whose node is gone, so the scheduler picks another.
 fn choose_again(cluster: &mut Cluster, claim: &Value) -> Result<Again, ApiError> {
     let mut free = claim.clone();
     object_at(&mut free, &["metadata", "annotations"]).remove(SELECTED_NODE);
@@ -224,13 +222,13 @@ fn reference(claim: &Value) -> Value {
     })
 }
 
-/// The claim that a volume belongs to.
+/// Returns the key of the PVC in a volume's `claimRef`.
 fn claimant(volume: &Value) -> Option<Key> {
     let reference = volume["spec"]["claimRef"].as_object()?;
     Some(Key::new(reference["namespace"].as_str()?, reference["name"].as_str()?))
 }
 
-/// Brings claim and volume together, and the claim's status up to date.
+/// Binds a PVC to a volume, expands the volume if requested, and updates both statuses.
 fn bind(cluster: &mut Cluster, claim: &Value, volume: &Value) -> Result<Again, ApiError> {
     let owner = volume.text("/spec/claimRef/uid");
     if !owner.is_empty() && owner != claim.uid() {
@@ -281,7 +279,7 @@ fn can_grow(cluster: &Cluster, claim: &Value) -> bool {
     class.is_some_and(|class| class["allowVolumeExpansion"] == true)
 }
 
-/// A claim whose volume is gone has lost it for good.
+/// Marks a bound PVC as `Lost` after its volume has been deleted.
 fn lose(cluster: &mut Cluster, claim: &Value) -> Result<Again, ApiError> {
     let was_bound = claim.text("/status/phase") == "Bound";
     if !was_bound {
@@ -295,7 +293,7 @@ fn lose(cluster: &mut Cluster, claim: &Value) -> Result<Again, ApiError> {
     Ok(Again::No)
 }
 
-/// Releases a volume whose claim is gone, and deletes it if its policy says so.
+/// Releases a volume whose PVC is gone, and deletes it if its reclaim policy is `Delete`.
 fn reclaim(cluster: &mut Cluster, volume: &Value) -> Result<Again, ApiError> {
     let Some(key) = claimant(volume) else {
         return set_phase(cluster, volume, "Available").map(|_| Again::No);

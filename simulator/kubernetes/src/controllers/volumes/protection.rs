@@ -1,8 +1,7 @@
-//! Claims and volumes do not go while they are in use.
+//! Manages the `kubernetes.io/pvc-protection` and `kubernetes.io/pv-protection` finalizers.
 //!
-//! Owns: the finalizers `kubernetes.io/pvc-protection` and `kubernetes.io/pv-protection`.
-//! Always holds: a claim that is mounted by a pod on a node stays, terminating, until that pod is
-//! gone or has ended; a bound volume stays until its claim is gone.
+//! Invariants: a deleted PVC stays terminating while a scheduled, unfinished pod uses it. A bound volume stays until
+//! its PVC is gone.
 
 use serde_json::Value;
 
@@ -22,7 +21,7 @@ use crate::{
 const CLAIM: &str = "kubernetes.io/pvc-protection";
 const VOLUME: &str = "kubernetes.io/pv-protection";
 
-/// Protects claims and volumes.
+/// The controller that blocks the deletion of PVCs and PersistentVolumes that are in use.
 #[derive(Debug, Default)]
 pub struct Protection;
 

@@ -1,7 +1,4 @@
-//! What differs between two versions of an object, place by place.
-//!
-//! Owns: [`Comparison`].
-//! Always holds: the three sets do not overlap.
+//! Compares two versions of an object field by field.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +11,7 @@ use super::{
 };
 use crate::schema::types::Node;
 
-/// Where two versions of an object differ.
+/// The field paths that differ between two versions of an object. The three sets are disjoint.
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
     pub(super) added: FieldSet,
@@ -23,7 +20,7 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Leaves out everything under the given fields.
+    /// Drops all differences at or below the `ignored` fields.
     pub(super) fn without(self, ignored: &FieldSet) -> Self {
         Self {
             added: self.added.recursive_difference(ignored),
@@ -32,7 +29,7 @@ impl Comparison {
         }
     }
 
-    /// The places whose value is new.
+    /// Returns the paths that were added or modified.
     pub(super) fn changed(&self) -> FieldSet {
         self.modified.union(&self.added)
     }
@@ -53,7 +50,7 @@ struct Comparer {
 
 impl Comparer {
     fn visit(&mut self, old: Option<&Value>, new: Option<&Value>, node: &Node) {
-        // Most of an object stays as it was, which is cheaper to see from above.
+        // Fast path: most subtrees are unchanged, and an equality check is cheaper than a walk.
         if old.zip(new).is_some_and(|(old, new)| same(old, new)) {
             return;
         }
@@ -73,7 +70,7 @@ impl Comparer {
         }
     }
 
-    /// Whether the place turned out to be a leaf.
+    /// Compares the values as the given kind. Returns whether they were compared as a leaf.
     fn visit_as(
         &mut self,
         how: Walk,
@@ -134,7 +131,7 @@ impl Comparer {
         }
     }
 
-    /// Items with the same key are one place as a whole; normally there is one on each side.
+    /// Compares the list items that share a key, normally one per side. Duplicates count as one value.
     fn visit_twins(&mut self, element: &PathElement, old: &[Value], new: &[Value], item: &Node) {
         let mut path = self.path.clone();
         path.push(element.clone());
@@ -181,7 +178,7 @@ fn is_empty_list(value: Option<&Value>) -> bool {
     value.and_then(Value::as_array).is_none_or(Vec::is_empty)
 }
 
-/// Equality of JSON values where 1 and 1.0 are the same number.
+/// Whether two JSON values are equal, treating 1 and 1.0 as the same number.
 pub(super) fn same(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Number(a), Value::Number(b)) => a == b || a.as_f64() == b.as_f64(),
@@ -195,7 +192,7 @@ pub(super) fn same(a: &Value, b: &Value) -> bool {
     }
 }
 
-/// Whether two versions of an object are the same outside of their metadata.
+/// Whether two objects are equal apart from `metadata`.
 pub(super) fn same_content(a: &Value, b: &Value) -> bool {
     let fields = |object| {
         let all = Value::as_object(object).into_iter().flatten();

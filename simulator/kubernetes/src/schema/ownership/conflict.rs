@@ -1,8 +1,5 @@
-//! What goes wrong in a server-side apply, in the words of the real server.
-//!
-//! Owns: [`ApplyError`], [`Conflict`], [`TypeMismatch`].
-//! Deliberately does not know: HTTP; conflicts are a 409 with one cause each, a type mismatch is
-//! a 500 of the real server.
+//! Server-side apply errors, with the real API server's messages. That server answers conflicts with a 409 (one cause
+//! per conflict) and a type mismatch with a 500.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -11,21 +8,21 @@ use super::{
     path::Path,
 };
 
-/// Why a configuration cannot be applied.
+/// The reason a server-side apply was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
-    /// Other managers hold other values. The text is the message of the `Status`.
+    /// The apply would change fields that other managers own. Displays as the `Status` message.
     #[error("{}", conflict_message(.0))]
     Conflicts(Vec<Conflict>),
-    /// The configuration does not fit the type.
+    /// The configuration does not match the schema.
     #[error("{0}")]
     Type(TypeMismatch),
-    /// The configuration brings `metadata.managedFields` along.
+    /// The configuration sets `metadata.managedFields`.
     #[error("metadata.managedFields must be nil")]
     ManagedFields,
 }
 
-/// A field whose value another manager holds.
+/// A field that an apply would change but that another manager owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
     /// The other manager as the server prints it, for example
@@ -71,8 +68,8 @@ fn conflict_message(conflicts: &[Conflict]) -> String {
     format!("Apply failed with {} conflicts: {}", conflicts.len(), lines.join("\n"))
 }
 
-/// Places of an applied configuration that do not fit its type. Real servers put the object's
-/// name and kind before the text, which are the caller's to add.
+/// The schema violations in an applied configuration. The caller must prepend the object's name and kind, as a real API
+/// server does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TypeMismatch(pub(super) Vec<String>);
 

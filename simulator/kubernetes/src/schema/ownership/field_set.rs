@@ -1,19 +1,16 @@
-//! A set of places in an object.
+//! [`FieldSet`], a set of field paths, and its set operations.
 //!
-//! Owns: [`FieldSet`] and its set algebra.
-//! Always holds: no empty branches, so that two equal sets are equal values; the root itself is
-//! never a member.
-//! Deliberately does not know: which places exist in an object, and how sets are written down.
+//! Invariants: there are no empty branches, so equal sets compare equal. The root is never a member.
 
 use std::collections::BTreeMap;
 
 use super::path::{Path, PathElement};
 use crate::schema::types::Node;
 
-/// A tree of path elements; a place may be a member with or without members below it.
+/// A set of field paths, stored as a trie. A path's membership is independent of its descendants'.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct FieldSet {
-    /// Whether this place itself is a member.
+    /// Whether the path to this node is in the set.
     pub(super) member: bool,
     pub(super) children: BTreeMap<PathElement, FieldSet>,
 }
@@ -31,7 +28,7 @@ impl FieldSet {
         !self.member && self.children.is_empty()
     }
 
-    /// Adds a place; the root is ignored, as nobody owns an object as such.
+    /// Adds a path. The empty path is ignored, because no manager owns the object as a whole.
     pub(super) fn insert(&mut self, path: &[PathElement]) {
         if path.is_empty() {
             return;
@@ -48,8 +45,8 @@ impl FieldSet {
         place.is_some_and(|place| place.member)
     }
 
-    /// The members, a place's own before those below its siblings: the order of the server's
-    /// conflict messages.
+    /// Returns all paths in the order of the API server's conflict messages: at each level, direct members come before
+    /// nested ones.
     pub(super) fn paths(&self) -> Vec<Path> {
         let mut paths = Vec::new();
         self.collect_paths(&Path::default(), &mut paths);
@@ -87,14 +84,14 @@ impl FieldSet {
         })
     }
 
-    /// Members of this set that are not members of the other; what is below a removed member stays.
+    /// Returns the paths in this set but not in `other`. Descendants of a removed path are kept.
     pub(super) fn difference(&self, other: &Self) -> Self {
         self.combine(other, self.member && !other.member, |mine, theirs| {
             Some(theirs.map_or_else(|| mine.clone(), |theirs| mine.difference(theirs)))
         })
     }
 
-    /// As [`Self::difference`], but a member of the other set takes everything below it away too.
+    /// Like [`Self::difference`], but also removes all descendants of the paths in `other`.
     pub(super) fn recursive_difference(&self, other: &Self) -> Self {
         self.combine(other, self.member && !other.member, |mine, theirs| match theirs {
             None => Some(mine.clone()),

@@ -1,7 +1,5 @@
-//! How field sets are written in `managedFields`: `FieldsV1`.
-//!
-//! Owns: the `f:`, `k:`, `v:`, `i:` and `.` notation.
-//! Always holds: reading what was written gives the same set.
+//! The `FieldsV1` encoding of field sets in `managedFields`, with its `f:`, `k:`, `v:`, `i:` and `.` keys. Encoding and
+//! then decoding yields the same set.
 
 use serde_json::{Map, Value};
 
@@ -10,7 +8,7 @@ use super::{
     path::{PathElement, Scalar},
 };
 
-/// A set as JSON.
+/// Encodes a field set as `FieldsV1` JSON.
 pub(super) fn encode(set: &FieldSet) -> Value {
     let mut fields = Map::new();
     if set.member && !set.children.is_empty() {
@@ -22,7 +20,7 @@ pub(super) fn encode(set: &FieldSet) -> Value {
     Value::Object(fields)
 }
 
-/// A set from JSON, `None` when it is not one.
+/// Decodes `FieldsV1` JSON, or returns `None` if it is malformed.
 pub(super) fn decode(fields: &Value) -> Option<FieldSet> {
     let mut set = FieldSet::default();
     for (key, below) in fields.as_object()? {
@@ -30,7 +28,7 @@ pub(super) fn decode(fields: &Value) -> Option<FieldSet> {
             set.member = true;
         } else {
             let mut child = decode(below)?;
-            // Without anything below, the place itself is meant.
+            // An entry without children means that the path itself is a member.
             child.member |= child.children.is_empty();
             set.children.insert(decode_element(key)?, child);
         }
@@ -53,7 +51,7 @@ fn encode_element(element: &PathElement) -> String {
     }
 }
 
-/// Go writes JSON so that it can stand inside a page.
+/// Escapes `<`, `>` and `&` as Go's JSON encoder does for HTML safety.
 fn escaped(json: String) -> String {
     if !json.contains(['<', '>', '&']) {
         return json;

@@ -1,8 +1,7 @@
-//! Whether an applied configuration can be taken apart by its type.
+//! Type-checks an applied configuration against its schema.
 //!
-//! Always holds: what passes has no unknown fields, and no list with items that cannot be told
-//! apart or that are there twice.
-//! Deliberately does not know: required fields and limits, which validation sees to.
+//! A configuration that passes has no unknown fields and no duplicate or unidentifiable list items. Required fields and
+//! limits are left to validation.
 
 use serde_json::Value;
 
@@ -16,8 +15,11 @@ use crate::schema::{
     types::{Node, Scalar, Shape},
 };
 
+/// Checks that an applied configuration matches the schema.
+///
 /// # Errors
-/// When a place of `applied` does not fit.
+///
+/// Returns every mismatch found.
 pub(super) fn fits(applied: &Value, node: &Node) -> Result<(), TypeMismatch> {
     let mut errors = Vec::new();
     check(applied, node, &Path::default(), &mut errors);
@@ -41,7 +43,7 @@ fn check_scalar(value: &Value, node: &Node, path: &Path, errors: &mut Vec<String
 }
 
 impl Scalar {
-    /// What is wrong with a value of another type.
+    /// Returns the API server's error message if `value` is not of this scalar type.
     pub(crate) fn problem(self, value: &Value) -> Option<String> {
         let plain = || go_format(value);
         match self {
@@ -60,7 +62,7 @@ impl Scalar {
     }
 }
 
-/// The type of a JSON value in Go.
+/// Returns the name of the Go type that a JSON value decodes to.
 fn go_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",

@@ -1,14 +1,12 @@
-//! Which path element stands for an item of a keyed list or a set.
-//!
-//! Always holds: the elements of one list are given in the order of its items.
-//! Deliberately does not know: what is done with duplicates; that differs between operations.
+//! Maps the items of keyed lists and sets to the path elements that identify them. Duplicates are left to the caller,
+//! because each operation treats them differently.
 
 use serde_json::Value;
 
 use super::path::{PathElement, Scalar};
 use crate::schema::types::{Key, Node, Shape};
 
-/// How the value at a place is walked, given its type and what is really there.
+/// The way a value is traversed: as an atomic leaf, field by field, or item by item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Walk {
     Leaf,
@@ -16,24 +14,25 @@ pub(super) enum Walk {
     List,
 }
 
-/// How to walk `value`; a typed place is walked as its type says even if the value is null.
+/// Returns how to traverse `value`. A typed node follows its schema even if the value is null.
 pub(super) fn walk(node: &Node, value: Option<&Value>) -> Walk {
     match &node.shape {
         Shape::Leaf | Shape::Scalar(_) => Walk::Leaf,
         Shape::Map { .. } => Walk::Map,
         Shape::Keyed { .. } | Shape::Set => Walk::List,
         Shape::Open => match value {
-            // Null is an empty map: it keeps what is there rather than replace it.
+            // Treat null as an empty map, so that it keeps the existing value instead of replacing it.
             Some(Value::Object(_) | Value::Null) => Walk::Map,
             _ => Walk::Leaf,
         },
     }
 }
 
-/// The items of a list with the element that stands for each, in order.
+/// Returns the items of a list in order, each with the path element that identifies it.
 ///
 /// # Errors
-/// For each item that cannot be told apart, in the words of the real server.
+///
+/// Returns the real API server's message for each item that cannot be identified.
 pub(super) fn items<'a>(
     node: &Node,
     list: Option<&'a Value>,

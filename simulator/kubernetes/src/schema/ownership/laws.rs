@@ -1,4 +1,4 @@
-//! Laws of field ownership that hold for every configuration.
+//! Property tests of field ownership over generated configurations.
 
 use jiff::Timestamp;
 use proptest::{
@@ -76,8 +76,8 @@ fn insert(object: &mut Value, field: &str, value: Option<Value>) {
     }
 }
 
-/// A configuration whose map keys and list items are among `names`; single fields only when
-/// `single`, so that configurations over other names have nothing in common with it.
+/// Generates a configuration whose map keys and list items come from `names`. The fixed fields are set only if `single`
+/// is true, so that configurations with disjoint names can share no fields.
 fn config(names: &'static [&'static str], single: bool) -> impl Strategy<Value = Value> {
     let scalars = (option::of(0..3_i64), option::of(labels(&["a"])), option::of(0..3_i64));
     let lists = (
@@ -119,7 +119,7 @@ fn applied(live: Option<&Value>, config: &Value, name: &str) -> Value {
     apply(live, config, &manager(name), true, &schema()).unwrap()
 }
 
-/// The object with lists in one order and without owners.
+/// Returns the object with sorted lists and without `managedFields`, for comparison.
 fn settled(object: &Value) -> Value {
     let mut object = object.clone();
     object["metadata"].as_object_mut().unwrap().remove("managedFields");
@@ -204,7 +204,7 @@ proptest! {
         new in any_config(),
     ) {
         let live = applied(None, &old, "applier");
-        // Of an object that nobody manages, ownership is not tracked at all.
+        // Ownership is not tracked for an object that has no managers.
         prop_assume!(!set_of(&live, "applier").is_empty());
         let mut changed = new.clone();
         changed["metadata"]["managedFields"] = live["metadata"]["managedFields"].clone();

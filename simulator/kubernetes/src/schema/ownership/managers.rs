@@ -1,7 +1,6 @@
-//! `metadata.managedFields`: who manages which fields, and since when.
+//! Reads and writes the entries of `metadata.managedFields`.
 //!
-//! Owns: the entries' reading, writing, order, and what tells managers apart.
-//! Always holds: entries come out sorted as the server sorts them, and none is empty.
+//! Invariants: entries are written in the API server's sort order, and none is empty.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +9,15 @@ use serde_json::{Map, Value, json};
 
 use super::{Manager, field_set::FieldSet, fields_v1};
 
-/// Whether a manager applies its configuration or writes in any other way.
+/// The `operation` of a `managedFields` entry: server-side apply or any other write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Operation {
     Apply,
     Update,
 }
 
-/// What tells managers apart. An applier stays the same manager when it moves to another version
-/// of the API, so the version of appliers is left empty here.
+/// The key that identifies a field manager. `api_version` is empty for appliers, because an applier remains the same
+/// manager across API versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Identity {
     pub(super) manager: String,
@@ -42,25 +41,25 @@ impl Identity {
     }
 }
 
-/// What one manager manages.
+/// The fields that one manager owns, with the API version and time of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) set: FieldSet,
     pub(super) api_version: String,
-    /// Missing when the manager came to share fields without ever changing a value.
+    /// The time of the manager's last change. `None` if it only shares fields and never changed a value.
     pub(super) time: Option<Timestamp>,
 }
 
-/// All managers of an object.
+/// The decoded `managedFields` of an object.
 pub(super) type Managers = BTreeMap<Identity, Entry>;
 
-/// Reads the managers of an object; none when the entries are missing or unreadable.
+/// Decodes an object's `managedFields`. Returns no managers if the field is missing or malformed.
 pub(super) fn read(object: &Value) -> Managers {
     let entries = object.pointer("/metadata/managedFields");
     entries.and_then(decode).unwrap_or_default()
 }
 
-/// Whether a client asks for a fresh start by sending `[]` or `[{}]`.
+/// Whether the client requests a reset of `managedFields` by sending `[]` or `[{}]`.
 pub(super) fn asks_for_reset(object: &Value) -> bool {
     match object.pointer("/metadata/managedFields") {
         Some(Value::Array(entries)) => {
@@ -70,12 +69,12 @@ pub(super) fn asks_for_reset(object: &Value) -> bool {
     }
 }
 
-/// Writes the managers into an object, or takes the field away when there are none.
+/// Sets an object's `managedFields`, or removes the field if there are no managers.
 pub(super) fn write(object: &mut Value, managers: &Managers) {
     write_all(object, managers.iter().collect());
 }
 
-/// Writes entries, of which one manager may have several.
+/// Sets an object's `managedFields` from a list that may hold several entries per manager.
 pub(super) fn write_all(object: &mut Value, entries: Vec<(&Identity, &Entry)>) {
     let Some(object) = object.as_object_mut() else {
         return;
@@ -157,7 +156,7 @@ fn encode_entry(identity: &Identity, entry: &Entry) -> Value {
     Value::Object(encoded)
 }
 
-/// Whole seconds in UTC, as every time in metadata.
+/// Formats a time as RFC 3339 in whole UTC seconds, like all metadata timestamps.
 pub(super) fn print_time(time: Timestamp) -> String {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }

@@ -1,8 +1,7 @@
-//! The live object with an applied configuration laid over it.
+//! Merges an applied configuration into the live object.
 //!
-//! Always holds: what the configuration does not mention stays; the order of keyed lists follows
-//! the configuration where it speaks, the live object elsewhere.
-//! Deliberately does not know: owners; what must go is removed afterwards.
+//! Fields that the configuration omits are kept; pruning by ownership happens afterwards. Keyed list items follow the
+//! configuration's order where it lists them, and the live order otherwise.
 
 use serde_json::{Map, Value};
 
@@ -12,7 +11,7 @@ use super::{
 };
 use crate::schema::types::Node;
 
-/// `live` with `applied` laid over it.
+/// Returns `live` with `applied` merged into it.
 pub(super) fn merge(live: &Value, applied: &Value, node: &Node) -> Value {
     visit(Some(live), Some(applied), node).unwrap_or(Value::Null)
 }
@@ -64,7 +63,7 @@ fn list(live: Option<&Value>, applied: Option<&Value>, node: &Node) -> Option<Va
     Some(Value::Array(merged))
 }
 
-/// The live item to merge with; with twins there is no telling which, so neither.
+/// Returns the live item identified by `element`, or `None` if it is missing or duplicated.
 fn unique<'a>(items: &[(PathElement, &'a Value)], element: &PathElement) -> Option<&'a Value> {
     let mut twins = items.iter().filter(|(other, _)| other == element);
     match (twins.next(), twins.next()) {
@@ -73,7 +72,7 @@ fn unique<'a>(items: &[(PathElement, &'a Value)], element: &PathElement) -> Opti
     }
 }
 
-/// Where an item of the merged list comes from.
+/// The source list and index of an item in the merged list.
 enum Slot {
     Live(usize),
     Applied(usize),
@@ -83,8 +82,8 @@ fn has(items: &[(PathElement, &Value)], element: &PathElement) -> bool {
     items.iter().any(|(other, _)| other == element)
 }
 
-/// Walks both lists side by side: items that only the live list has keep their place before the
-/// next shared item; shared items come in the order of the configuration.
+/// Computes the order of a merged list. Items only in the live list keep their position before the next shared item;
+/// shared items follow the configuration's order.
 fn order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<Slot> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| has(old, e));
     let mut next_shared = shared.next();
@@ -100,7 +99,7 @@ fn order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<Sl
                 continue;
             }
             if has(new, element) && next_shared.is_some_and(|next| next != element) {
-                // A shared item whose turn comes later.
+                // Skip a shared item that comes later in the configuration.
                 i += 1;
                 continue;
             }

@@ -1,10 +1,11 @@
-//! Field ownership: server-side apply, and the bookkeeping of every other write.
+//! Field ownership: [`apply`] implements server-side apply, and [`track_update`] maintains `managedFields` for other
+//! writes.
 //!
-//! Owns: [`apply`] and [`track_update`], which between them write all of `managedFields`.
-//! Always holds: an applier never changes a value that another manager holds unless forced; a
-//! field leaves with its last owner; an apply that changes nothing returns the live object.
-//! Deliberately does not know: conversion between API versions (every version of a kind is taken
-//! to have the same fields), defaulting, the `last-applied-configuration` of `kubectl apply`.
+//! Invariants: an apply changes a value that another manager owns only if forced. A field is removed with its last
+//! owner. An apply that changes nothing returns the live object.
+//!
+//! Not handled here: conversion between API versions (all versions of a kind are assumed to have the same fields),
+//! defaulting, and the `last-applied-configuration` of `kubectl apply`.
 
 mod compare;
 mod conflict;
@@ -38,7 +39,7 @@ use self::{
 };
 use super::types::TypeSchema;
 
-/// Who writes, through which endpoint, and when.
+/// The field manager of a write, with the endpoint and time of the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manager {
     /// The `fieldManager` of the request, or what the server derives from the user agent.
@@ -51,13 +52,14 @@ pub struct Manager {
     pub time: Timestamp,
 }
 
-/// The object that results from a server-side apply, with its new `managedFields`.
+/// Performs a server-side apply and returns the resulting object with its new `managedFields`.
 ///
-/// `live` is `None` when the apply creates the object. When nothing changes, the result equals
-/// `live`, so that the caller can skip the write.
+/// `live` is `None` when the apply creates the object. If nothing changes, the result equals `live`, so the caller can
+/// skip the write.
 ///
 /// # Errors
-/// Conflicts unless `force`; a configuration that does not fit the type.
+///
+/// Fails on conflicts unless `force` is set, or if the configuration does not match the schema or sets `managedFields`.
 pub fn apply(
     live: Option<&Value>,
     applied: &Value,
@@ -102,8 +104,8 @@ pub fn apply(
     Ok(result)
 }
 
-/// `new` with the `managedFields` that it has after a create, an update, or a patch other than
-/// apply. `old` is `None` for a create.
+/// Returns `new` with its `managedFields` updated for a create, update or non-apply patch. `old` is `None` for a
+/// create.
 #[must_use]
 pub fn track_update(
     old: Option<&Value>,
@@ -115,7 +117,7 @@ pub fn track_update(
     let mut result = new.clone();
     managers::write(&mut result, &Managers::new());
     if managers.is_empty() && old.is_some() {
-        // Nobody kept track so far, and starting now would call everything this manager's.
+        // The object has no ownership data; starting now would attribute everything to this manager.
         return result;
     }
     let empty = empty_object(schema, new);
@@ -126,11 +128,11 @@ pub fn track_update(
     result
 }
 
-/// Gives `new` the times of `live` if the times of `managedFields` are all that differs, so that
-/// such a write can be skipped.
+/// Resets the `managedFields` timestamps in `new` to those of `live` if nothing else differs, so that the write can be
+/// skipped as a no-op.
 pub fn restore_times(live: &Value, new: &mut Value) {
     if !compare::same_content(live, new) {
-        // Most writes end here, without managers being read and written.
+        // Fast path: most writes change the content, so the managers need not be decoded.
         return;
     }
     let mut timeless = managers::read(new);
@@ -146,8 +148,7 @@ pub fn restore_times(live: &Value, new: &mut Value) {
     }
 }
 
-/// Whether some manager owns the field at this path of map fields, for example
-/// `["spec", "replicas"]`.
+/// Whether `manager` owns the field at `path`, for example `["spec", "replicas"]`.
 #[must_use]
 pub fn owns(object: &Value, manager: &str, path: &[&str]) -> bool {
     managers::read(object).iter().any(|(identity, entry)| {
@@ -155,7 +156,7 @@ pub fn owns(object: &Value, manager: &str, path: &[&str]) -> bool {
     })
 }
 
-/// The managers to start from: those that the client sent along, else the live ones.
+/// Returns the initial managers for an update: those the client sent, otherwise the live ones.
 fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> Managers {
     let live = || old.map(managers::read).unwrap_or_default();
     if !manager.subresource.is_empty() {
@@ -168,7 +169,7 @@ fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> M
     if sent.is_empty() { live() } else { sent }
 }
 
-/// What is there before the first apply and has no owner yet gets one that stands for its past.
+/// Assigns all existing fields of an untracked object to the manager `before-first-apply`.
 fn owners_before_first_apply(
     empty: &Value,
     live: &Value,
@@ -191,7 +192,7 @@ fn empty_object(schema: &TypeSchema, like: &Value) -> Value {
     empty
 }
 
-/// What a write through this endpoint cannot change, so that it owns nothing there either.
+/// Returns the fields that a write through the manager's endpoint can neither change nor own.
 fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     match manager.subresource.as_str() {
         "status" => FieldSet::from_paths([&["spec"][..]]),
@@ -200,7 +201,7 @@ fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     }
 }
 
-/// The identity of an object, and what the server sets, is not owned by anyone.
+/// Removes identity fields and server-set metadata from a manager's entry; no manager owns them.
 fn strip_metadata(managers: &mut Managers, who: &Identity) {
     let Some(entry) = managers.get_mut(who) else {
         return;

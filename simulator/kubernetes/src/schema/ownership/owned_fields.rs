@@ -1,7 +1,6 @@
-//! The fields that an applied configuration sets.
+//! Computes the fields that an applied configuration sets.
 //!
-//! Always holds: struct fields are owned through what they hold, entries of maps and items of
-//! lists are owned themselves as well.
+//! A struct field is owned only through its contents. Map entries and list items are also owned themselves.
 
 use serde_json::Value;
 
@@ -12,7 +11,7 @@ use super::{
 };
 use crate::schema::types::Node;
 
-/// The set of fields in `value`.
+/// Returns the field paths that a manager would own by applying `value`.
 pub(super) fn owned_fields(value: &Value, node: &Node) -> FieldSet {
     let mut set = FieldSet::default();
     collect(value, node, &mut set);
@@ -44,8 +43,7 @@ fn collect_map(value: &Value, node: &Node, set: &mut FieldSet) {
 }
 
 fn collect_list(value: &Value, node: &Node, set: &mut FieldSet) {
-    // Items that cannot be told apart cannot be owned; an applied object with such items has been
-    // refused before.
+    // Unidentifiable items cannot be owned. An applied object with such items was rejected earlier.
     let items = items(node, Some(value)).unwrap_or_default();
     for (i, (element, item)) in items.iter().enumerate() {
         let twin = |(j, (other, _)): (usize, &(PathElement, &Value))| i != j && element == other;

@@ -1,26 +1,25 @@
-//! Steps and paths into an object, as `managedFields` and conflict messages name them.
+//! Field paths as they appear in `managedFields` and conflict messages (`.spec.ports[port=80]`).
 //!
-//! Owns: [`PathElement`], its order, and its printed form (`.spec.ports[port=80]`).
-//! Always holds: equal values make equal elements, whether 1 is written `1` or `1.0`.
+//! Invariants: equal values yield equal elements, so `1` and `1.0` are the same key.
 
 use std::{cmp::Ordering, fmt};
 
 use serde_json::Value;
 
-/// One step into an object.
+/// One segment of a field path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PathElement {
-    /// Into the field of a map.
+    /// Selects a field of a map.
     Field(String),
-    /// Into the item of a keyed list: the key fields, sorted by name.
+    /// Selects an item of a keyed list by its key fields, sorted by name.
     Key(Vec<(String, Scalar)>),
-    /// Into the item of a set.
+    /// Selects an item of a set by its value.
     Value(Scalar),
-    /// Into the item of a list by position. Servers do not write it; old entries may hold it.
+    /// Selects a list item by index. API servers do not write this form, but old entries may contain it.
     Index(i64),
 }
 
-/// A JSON value that can tell list items apart.
+/// A totally ordered JSON value that identifies a list item.
 #[derive(Clone, Debug)]
 pub(super) struct Scalar(pub(super) Value);
 
@@ -85,7 +84,7 @@ impl fmt::Display for PathElement {
     }
 }
 
-/// Steps from the root of an object.
+/// A field path from the root of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Path(pub(super) Vec<PathElement>);
 
@@ -96,7 +95,7 @@ impl fmt::Display for Path {
 }
 
 impl Path {
-    /// A path of map fields.
+    /// Creates a path from a sequence of field names.
     pub(super) fn of(fields: &[&str]) -> Self {
         let field = |name: &&str| PathElement::Field((*name).to_owned());
         Self(fields.iter().map(field).collect())

@@ -1,7 +1,6 @@
-//! Removal of what an applier used to apply and no longer does.
+//! Removes the fields that a manager applied before but omits from its new configuration.
 //!
-//! Always holds: only fields of the manager's previous configuration go, and only those that
-//! nobody, the manager's new configuration included, claims.
+//! Invariants: a field is removed only if no manager, including this one, still owns it.
 
 use serde_json::Value;
 
@@ -13,8 +12,8 @@ use super::{
 };
 use crate::schema::types::Node;
 
-/// `merged` without the fields of `previous`, the last configuration of the manager `who`, that
-/// no one in `managers` owns any more.
+/// Returns `merged` without the fields that manager `who` last applied (`previous`) and that no entry in `managers`
+/// still owns.
 pub(super) fn prune(
     merged: &Value,
     previous: &FieldSet,
@@ -24,7 +23,7 @@ pub(super) fn prune(
 ) -> Value {
     let still_applied = managers.get(who).map_or_else(FieldSet::default, |me| me.set.clone());
     if previous.difference(&still_applied).is_empty() {
-        // The common case: an operator applies the same fields over and over.
+        // Fast path: an operator usually applies the same fields repeatedly.
         return merged.clone();
     }
     let previous = previous.with_named_fields(node);
@@ -34,8 +33,8 @@ pub(super) fn prune(
         .fold(FieldSet::default(), |all, entry| all.union(&entry.set))
         .with_named_fields(node);
 
-    // Removing a field takes along what others own below it, so each cut is made afresh from the
-    // merged object, with a set that names exactly what is really to go.
+    // Removing a field also removes nested fields that other managers own. So each removal starts again from the merged
+    // object, until the set names exactly the fields to remove.
     let cut = remove(merged, &previous, node);
     let left = owned_fields(&cut, node).with_named_fields(node);
     let with_claimed = remove(merged, &everything.difference(&left.union(&claimed)), node);

@@ -1,7 +1,6 @@
-//! An object without some of its fields.
+//! Removes a set of fields from an object.
 //!
-//! Always holds: a map or list that loses everything it had becomes null; the caller's set names
-//! the field itself when it shall vanish.
+//! A map or list that loses all its entries becomes null. To drop it entirely, the set must include the field itself.
 
 use serde_json::{Map, Value};
 
@@ -12,12 +11,12 @@ use super::{
 };
 use crate::schema::types::Node;
 
-/// `value` without the members of `gone`.
+/// Returns `value` without the fields in `gone`.
 pub(super) fn remove(value: &Value, gone: &FieldSet, node: &Node) -> Value {
     match walk(node, Some(value)) {
         Walk::Map => remove_fields(value, gone, node),
         Walk::List => remove_items(value, gone, node),
-        // Something below an atomic field is to go: then all of it does. Scalars have no below.
+        // Removing part of an atomic value removes all of it. Scalars have no parts.
         Walk::Leaf if value.is_object() || value.is_array() => Value::Null,
         Walk::Leaf => value.clone(),
     }

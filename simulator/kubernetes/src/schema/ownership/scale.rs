@@ -1,14 +1,10 @@
-//! Who owns the replicas of an object that is written through its scale.
+//! Translates ownership of the replicas field between an object and its `Scale` subresource. Ownership of other fields
+//! is unaffected.
 //!
-//! Owns: [`ScaleOwners`], the managers' way into a `Scale` and back.
-//! Always holds: what a manager owns beside the replicas stays its own.
-//! Deliberately does not know: where a `Scale` is read from.
-//!
-//! The real server (`ScaleHandler` in apimachinery, up to 1.34) has three quirks here, and whoever
-//! applies replicas meets them. Updaters are known by the API version that they write, which is another
-//! one in the scale, so on the way back none of them is known again: what they own of the replicas goes
-//! to an entry of its own without a time. Of two entries of one updater the next write reads the last.
-//! And a scale of zero has no replicas to own, after which nobody is recorded any more.
+//! Reproduces three quirks of the real API server (`ScaleHandler` in apimachinery, up to 1.34) that affect clients that
+//! apply replicas. Updaters are identified by API version, which differs in the `Scale`, so on the way back their
+//! ownership of replicas moves to a separate entry without a time. If an updater has two entries, the next write reads
+//! the last. A scale of zero has no replicas field to own, and no owner is recorded afterwards.
 
 use serde_json::Value;
 
@@ -21,21 +17,21 @@ use super::{
 const SCALE: &str = "autoscaling/v1";
 const REPLICAS: &[&str] = &["spec", "replicas"];
 
-/// The owners of an object's fields while it is written through its scale.
+/// The field managers of an object that is being written through its `Scale` subresource.
 pub struct ScaleOwners<'a> {
     known: Managers,
     replicas: &'a [&'a str],
 }
 
 impl<'a> ScaleOwners<'a> {
-    /// Those of `object`, whose replicas are at the given path.
+    /// Reads the managers of `object`, whose replicas field is at the path `replicas`.
     #[must_use]
     pub fn of(object: &Value, replicas: &'a [&'a str]) -> Self {
         let known = managers::read(object);
         Self { known, replicas }
     }
 
-    /// The scale with those who own the replicas.
+    /// Returns `scale` with `managedFields` listing the owners of the replicas field.
     #[must_use]
     pub fn in_scale(&self, mut scale: Value) -> Value {
         let path = Path::of(self.replicas);
@@ -52,7 +48,7 @@ impl<'a> ScaleOwners<'a> {
         scale
     }
 
-    /// Gives `object`, which is of this version, its `managedFields` after `scale` was written.
+    /// Updates the `managedFields` of `object`, which has version `api_version`, from the written `scale`.
     pub fn into_object(self, scale: &Value, api_version: &str, object: &mut Value) {
         let owners = managers::read(scale);
         let replicas = FieldSet::from_paths([self.replicas]);

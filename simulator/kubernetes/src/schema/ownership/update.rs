@@ -1,7 +1,6 @@
-//! How a change of the object changes who owns what.
+//! Updates field ownership after a write: detects conflicts, transfers fields and caps the number of updaters.
 //!
-//! Owns: conflicts, take-overs, and the cap on the number of updaters.
-//! Always holds: a removed field is nobody's; a changed field is only the changer's.
+//! Invariants: a removed field has no owner, and a changed field is owned only by the writer.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +17,11 @@ use super::{
 };
 use crate::schema::types::TypeSchema;
 
-/// Takes changed and removed fields away from everyone but `me`, and drops who is left with none.
+/// Removes changed and removed fields from all managers except `me`, and drops empty entries.
 ///
 /// # Errors
-/// Without `force`, the fields that others own and that changed; nothing is taken then.
+///
+/// Unless `force` is set, returns the conflicts with other managers and changes nothing.
 pub(super) fn take_over(
     managers: &mut Managers,
     me: &Identity,
@@ -50,7 +50,7 @@ pub(super) fn take_over(
     Ok(())
 }
 
-/// Records that `manager` turned `old` into `new`.
+/// Records in `managers` that `manager` changed the object from `old` to `new`.
 pub(super) fn update(
     managers: &mut Managers,
     old: &Value,
@@ -60,8 +60,8 @@ pub(super) fn update(
 ) {
     let ignored = ignored_fields(manager, schema);
     let change = compare(old, new, &schema.root).without(&ignored);
-    // The operation is its own owner at first, so that it takes fields over from every earlier
-    // entry, this manager's included; it joins that entry at the end.
+    // Use a temporary identity, so that the operation takes fields from every existing entry, including this manager's.
+    // It is merged into the manager's entry at the end.
     let operation =
         Identity { manager: String::new(), ..Identity::new(manager, Operation::Update) };
     // Cannot fail, as it is forced.
@@ -80,7 +80,7 @@ pub(super) fn update(
     managers.insert(me, entry);
 }
 
-/// More updaters than this are merged into one per version.
+/// The maximum number of `Update` entries. The oldest beyond it are merged per API version.
 const MAX_UPDATERS: usize = 10;
 
 /// Merges the oldest updaters beyond the cap into an entry named `ancient-changes`.

@@ -1,4 +1,4 @@
-//! Laws of patches, and the cases of their specifications.
+//! Property tests for patches, plus examples from the patch specifications.
 
 use proptest::{collection::btree_map, prelude::*, sample::select};
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ fn value() -> impl Strategy<Value = Value> {
     })
 }
 
-/// As a value, but nulls say what is to go.
+/// Generates a merge patch, in which nulls delete fields.
 fn patch() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![Just(json!(2)), Just(Value::Null), Just(json!(["y"]))];
     leaf.prop_recursive(3, 16, 3, |inner| {
@@ -48,7 +48,7 @@ proptest! {
         let (live, new) = (object(live), object(new));
         let patched = merge_patch(&live, &new);
         prop_assert_eq!(merge_patch(&patched, &new), patched.clone());
-        // Merging what is there into the patch again adds only what the patch leaves alone.
+        // Merging the result back onto the patch adds only the fields that the patch leaves alone.
         prop_assert_eq!(merge_patch(&new, &patched), patched);
     }
 

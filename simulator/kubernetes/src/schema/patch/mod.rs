@@ -1,8 +1,6 @@
-//! Patches that know nothing of owners.
+//! JSON patch (RFC 6902), JSON merge patch (RFC 7386) and strategic merge patch. Field ownership is handled separately.
 //!
-//! Owns: JSON patch (RFC 6902), JSON merge patch (RFC 7386), and their error.
-//! Always holds: a patch that fails has changed nothing.
-//! Deliberately does not know: which fields a patch may touch.
+//! Invariants: a failed patch changes nothing.
 
 #[cfg(test)]
 mod laws;
@@ -13,22 +11,21 @@ use serde_json::Value;
 
 pub use strategic::strategic_merge_patch;
 
-/// Why a patch cannot be applied; the text is that of the real server.
+/// A failure to apply a patch. Displays as the real API server's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatchError {
-    /// The patch is no patch: 400 of the real server.
+    /// The patch cannot be decoded (HTTP 400).
     #[error("{0}")]
     Malformed(String),
-    /// An operation of a JSON patch failed or does not exist: 422 of the real server, which does
-    /// not say which.
+    /// A JSON patch operation failed or is unknown (HTTP 422). The real server does not say which.
     #[error("{0}")]
     Unprocessable(String),
-    /// A strategic merge patch that cannot be merged: 500 of the real server.
+    /// A strategic merge patch cannot be merged (HTTP 500).
     #[error("{0}")]
     Unmergeable(String),
 }
 
-/// All that the real server says about a JSON patch that fails.
+/// The real API server's generic message for any failed JSON patch.
 const REJECTED: &str = "the server rejected our request due to an error in our request";
 
 /// Applies a JSON patch.
@@ -54,8 +51,8 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
     Ok(patched)
 }
 
-/// To the real server a field that an object does not have is null, for `copy`, `replace` and `test`
-/// (`partialDoc.get` in `evanphx/json-patch`). `None` when nothing is to be done.
+/// Adapts an operation to the real API server, which treats a missing field as null for `copy`, `replace` and `test`
+/// (`partialDoc.get` in `evanphx/json-patch`). Returns `None` for a no-op.
 fn as_in_go(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
     let is_missing = |path: &str| {
         let (parent, field) = path.rsplit_once('/').unwrap_or_default();

@@ -1,9 +1,8 @@
-//! Strategic merge patches: merge patches that merge keyed lists item by item.
+//! Strategic merge patches, which merge keyed lists item by item. As on a real API server, they apply only to built-in
+//! kinds.
 //!
-//! Owns: the directives `$patch`, `$retainKeys`, `$setElementOrder/…`,
-//! `$deleteFromPrimitiveList/…`.
-//! Always holds: no directive is left in the result.
-//! Deliberately does not know: custom resources, for which the real server has no such patches.
+//! Supports the directives `$patch`, `$retainKeys`, `$setElementOrder/…` and `$deleteFromPrimitiveList/…`. No directive
+//! is left in the result.
 
 mod order;
 
@@ -45,7 +44,7 @@ fn unknown_directive(directive: &str, patch: &Map<String, Value>) -> String {
     format!("unknown patch type: {directive} in map: {patch}")
 }
 
-/// The directive of a map in a patch, if it has one.
+/// Returns the `$patch` directive of a map, if it has one.
 fn directive(patch: &Map<String, Value>) -> Option<&Value> {
     patch.get(PATCH)
 }
@@ -81,7 +80,7 @@ fn merge_map(
     Ok(merged)
 }
 
-/// `$retainKeys` lists the fields that survive; every field that the patch sets must be listed.
+/// Returns the live fields that `$retainKeys` keeps. Fails if the patch sets an unlisted field.
 fn retained(
     live: &Map<String, Value>,
     patch: &Map<String, Value>,

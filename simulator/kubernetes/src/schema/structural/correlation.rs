@@ -1,19 +1,16 @@
-//! Which old value a part of a changed object had.
-//!
-//! Always holds: only parts that can be told apart have an old value: fields of maps, and items
-//! of keyed lists.
-//! Deliberately does not know: what the old value is used for.
+//! Correlates the parts of an updated object with their old values. Only map fields and items of keyed lists can be
+//! correlated.
 
 use serde_json::Value;
 
 use super::schema::{List, Schema};
 
-/// The old value of a field.
+/// Returns the old value of the field `name`.
 pub(super) fn field<'a>(old: Option<&'a Value>, name: &str) -> Option<&'a Value> {
     old?.as_object()?.get(name)
 }
 
-/// The old value of a list's item.
+/// Returns the old item that has the same key as `item`. Always `None` unless the list is keyed.
 pub(super) fn item<'a>(old: Option<&'a Value>, item: &Value, list: &Schema) -> Option<&'a Value> {
     let List::Map(keys) = &list.list else {
         return None;

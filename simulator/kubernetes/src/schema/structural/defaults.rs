@@ -1,13 +1,12 @@
-//! Defaults, and nulls that are no values.
+//! Applies schema defaults and drops invalid nulls.
 //!
-//! Always holds: a default is used where the field is missing, or null without being nullable;
-//! defaults have defaults themselves.
+//! A default applies where a field is missing, or is null but not nullable. Defaulting recurses into default values.
 
 use serde_json::Value;
 
 use super::schema::Schema;
 
-/// Puts defaults into `value`.
+/// Applies the schema's defaults to `value` recursively.
 pub(super) fn fill(value: &mut Value, schema: &Schema) {
     match value {
         Value::Object(fields) => {

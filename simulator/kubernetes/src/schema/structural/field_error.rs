@@ -1,13 +1,10 @@
-//! A complaint about one field, worded as the real server words it.
-//!
-//! Owns: [`FieldError`] and paths as errors print them (`spec.members[1].labels[app]`).
-//! Deliberately does not know: which status code a list of errors becomes (422 `Invalid`).
+//! Field validation errors and their paths (`spec.members[1].labels[app]`), formatted as by the real API server.
 
 use std::fmt;
 
 use serde_json::Value;
 
-/// What kind of complaint; its name in a `Status` is [`ErrorKind::reason`].
+/// The type of a field validation error. [`ErrorKind::reason`] gives its name in a `Status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The value is of the wrong type.
@@ -16,15 +13,15 @@ pub enum ErrorKind {
     Invalid,
     /// The value is missing.
     Required,
-    /// The value is none of those allowed.
+    /// The value is not one of the allowed values.
     NotSupported,
-    /// The value is there twice.
+    /// The value occurs more than once.
     Duplicate,
     /// The string is too long.
     TooLong,
     /// There are too many items.
     TooMany,
-    /// The value may not be set, or not changed.
+    /// The value must not be set or changed.
     Forbidden,
 }
 
@@ -56,20 +53,19 @@ impl ErrorKind {
         }
     }
 
-    /// Whether the text shows the bad value.
+    /// Whether messages of this kind include the invalid value.
     fn shows_value(self) -> bool {
         !matches!(self, Self::Required | Self::TooLong | Self::Forbidden)
     }
 }
 
-/// A complaint about one field.
+/// A validation error for one field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldError {
-    /// The field, `<nil>` for the object as a whole.
+    /// The field's path, or `<nil>` for the object as a whole.
     pub field: String,
-    /// What kind of complaint.
     pub kind: ErrorKind,
-    /// The value as it is shown.
+    /// The invalid value, formatted for the message.
     value: String,
     detail: String,
 }
@@ -89,19 +85,19 @@ impl FieldError {
         }
     }
 
-    /// An invalid value, shown as it is given rather than as JSON.
+    /// Creates an `Invalid` error whose value is printed verbatim rather than as JSON.
     pub(super) fn shown(path: &FieldPath, value: String, detail: impl Into<String>) -> Self {
         Self { value, ..Self::new(path, ErrorKind::Invalid, Value::Null, detail) }
     }
 
-    /// What real servers add when rules had to be left unchecked.
+    /// Creates the error that an API server adds when other errors prevent CEL rules from running.
     pub(super) fn rules_not_checked() -> Self {
         let detail = "some validation rules were not checked because the object was invalid; \
                       correct the existing errors to complete validation";
         Self::new(&FieldPath::root(), ErrorKind::Invalid, Value::Null, detail)
     }
 
-    /// Whether rules could stumble over the error.
+    /// Whether this error prevents CEL rules from being evaluated.
     pub(super) fn blocks_rules(&self) -> bool {
         matches!(
             self.kind,
@@ -113,7 +109,7 @@ impl FieldError {
         )
     }
 
-    /// The complaint without the field: the `message` of the cause in a `Status`.
+    /// Returns the error without its field path, as in the `message` of a `Status` cause.
     #[must_use]
     pub fn message(&self) -> String {
         let mut message = self.kind.title().to_owned();
@@ -133,7 +129,7 @@ impl fmt::Display for FieldError {
     }
 }
 
-/// Where a field is, in an object or in a schema.
+/// The path of a field in an object or schema, as printed in errors.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct FieldPath(String);
 
@@ -142,22 +138,22 @@ impl FieldPath {
         Self::default()
     }
 
-    /// The field of a struct.
+    /// Returns this path extended by a struct field (`.name`).
     pub(super) fn field(&self, name: &str) -> Self {
         if self.0.is_empty() { Self(name.to_owned()) } else { Self(format!("{}.{name}", self.0)) }
     }
 
-    /// The entry of a map.
+    /// Returns this path extended by a map key (`[key]`).
     pub(super) fn key(&self, key: &str) -> Self {
         Self(format!("{}[{key}]", self.0))
     }
 
-    /// The item of a list.
+    /// Returns this path extended by a list index (`[index]`).
     pub(super) fn index(&self, index: usize) -> Self {
         Self(format!("{}[{index}]", self.0))
     }
 
-    /// The path as schema validation names it inside its messages; the root has no name there.
+    /// Returns the path as it appears inside validation messages, where the root is an empty string.
     pub(super) fn name(&self) -> &str {
         &self.0
     }

@@ -1,15 +1,14 @@
-//! String formats that CRDs can ask for.
+//! Validates the string formats that a CRD schema can specify.
 //!
-//! Always holds: a format that real servers do not check is not checked here either; `int32` and
-//! the like are such.
-//! Deliberately does not know: formats that CRDs hardly use; they are refused as not modelled.
+//! Formats that a real API server does not check, such as `int32`, are not checked here either. Rarely used formats are
+//! rejected as not modelled.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// A format that is checked.
+/// A string format and its validation function.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Format {
-    /// As in the schema.
+    /// The value of the schema's `format` keyword.
     pub(super) name: &'static str,
     check: fn(&str) -> bool,
 }
@@ -62,7 +61,7 @@ const CHECKED: &[Format] = &[
     },
 ];
 
-/// Formats that real servers check and this one does not.
+/// Formats that a real API server validates but the simulator does not model.
 const NOT_MODELLED: &[&str] = &[
     "bsonobjectid",
     "uri",
@@ -80,10 +79,11 @@ const NOT_MODELLED: &[&str] = &[
     "rgbcolor",
 ];
 
-/// The check of a format, if it has one.
+/// Looks up a format by name. Returns `None` if an API server does not validate it.
 ///
 /// # Errors
-/// When a real server would check and this one cannot.
+///
+/// Fails if a real API server validates the format but the simulator does not model it.
 pub(super) fn find(name: &str) -> Result<Option<Format>, String> {
     if NOT_MODELLED.contains(&name.replace('-', "").as_str()) {
         return Err(format!("the format {name:?}"));
@@ -105,7 +105,7 @@ fn is_date(text: &str) -> bool {
     text.len() == 10 && text.parse::<jiff::civil::Date>().is_ok()
 }
 
-/// Numbers with a unit, as Go reads durations (`1h30m`, `22 ns`) with the longer units of Scala.
+/// Whether `text` is a Go duration (`1h30m`) or uses Scala's longer form (`22 ns`, `3 days`).
 fn is_duration(text: &str) -> bool {
     let text = text.strip_prefix(['-', '+']).unwrap_or(text);
     if text == "0" {

@@ -1,7 +1,6 @@
-//! Lists whose items must differ: sets and keyed lists.
+//! Validates that the items of sets and keyed lists (`x-kubernetes-list-type`) are unique.
 //!
-//! Always holds: each value that is there more than once is reported once, at its second place.
-//! Deliberately does not know: old objects; the caller forgives what was wrong before.
+//! Each duplicate is reported once, at its second occurrence. The caller handles ratcheting.
 
 use serde_json::{Map, Value};
 
@@ -10,7 +9,7 @@ use super::{
     schema::{List, Schema},
 };
 
-/// Duplicates in `value`.
+/// Returns an error for each duplicate list item in `value`, recursively.
 pub(super) fn validate(value: &Value, schema: &Schema, path: &FieldPath) -> Vec<FieldError> {
     match value {
         Value::Object(fields) => fields

@@ -1,10 +1,8 @@
-//! The structural schema of a custom resource: defaults, pruning, validation.
+//! Defaulting, pruning and validation of custom resources by the structural schema of their CRD.
 //!
-//! Owns: [`StructuralSchema`], made from the `openAPIV3Schema` of one version of a CRD.
-//! Always holds: a schema that was accepted has valid patterns and compiled rules; errors come in
-//! a fixed order.
-//! Deliberately does not know: the built-in metadata rules (names, labels), list sizes, the cost
-//! budget of CEL rules.
+//! Invariants: an accepted schema has valid patterns and compiled rules. Errors are reported in a fixed order.
+//!
+//! Not checked here: the built-in metadata rules (names, labels), list sizes and the CEL cost budget.
 
 mod correlation;
 mod defaults;
@@ -25,39 +23,38 @@ pub use parse::SchemaError;
 
 use self::{field_error::FieldPath, schema::Schema};
 
-/// What a custom resource may look like.
+/// The parsed `openAPIV3Schema` of one CRD version.
 #[derive(Debug)]
 pub struct StructuralSchema {
     root: Schema,
 }
 
 impl StructuralSchema {
-    /// Reads the `openAPIV3Schema` of one version of a CRD.
+    /// Parses the `openAPIV3Schema` of one CRD version.
     ///
     /// # Errors
-    /// When the real server would refuse the schema, or when it asks for something that is not
-    /// modelled.
+    ///
+    /// Fails if a real API server would reject the schema, or if it uses a feature that is not modelled.
     pub fn from_crd(open_api_v3_schema: &Value) -> Result<Self, SchemaError> {
         let root = parse::root(open_api_v3_schema)?;
         Ok(Self { root })
     }
 
-    /// Fills in defaults, and drops nulls where null is no value and there is no default.
+    /// Applies defaults, and drops null fields that are not nullable and have no default.
     pub fn default(&self, object: &mut Value) {
         defaults::drop_nulls(object, Some(&self.root));
         defaults::fill(object, &self.root);
     }
 
-    /// Drops fields that the schema does not have and returns their paths in order, worded as in
-    /// `unknown field "spec.foo"`.
+    /// Removes unknown fields and returns their paths, as they appear in `unknown field "spec.foo"`.
     pub fn prune(&self, object: &mut Value) -> Vec<String> {
         let mut dropped = object_meta::prune(object, &self.root);
         dropped.extend(prune::prune(object, &self.root));
         dropped
     }
 
-    /// Everything that is wrong with an object, given what it was before if it is an update.
-    /// What was already wrong in an unchanged part is not held against an update.
+    /// Returns all validation errors of an object. For an update, `old` is the previous version, and existing errors in
+    /// unchanged fields are ignored (validation ratcheting).
     #[must_use]
     pub fn validate(&self, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
         let mut errors = values::validate(object, old, &self.root);

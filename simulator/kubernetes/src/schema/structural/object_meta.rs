@@ -1,7 +1,5 @@
-//! The metadata that every object has, embedded ones included.
-//!
-//! Always holds: the known fields are those of `ObjectMeta` v1.
-//! Deliberately does not know: what names and labels may look like.
+//! Prunes the `metadata` of custom and embedded resources to the fields of `ObjectMeta` v1, and checks the type fields
+//! of embedded resources. Names and labels are not validated here.
 
 use serde_json::Value;
 
@@ -72,7 +70,7 @@ fn prune_metadata(object: &mut Value, path: &FieldPath) -> Vec<String> {
     unknown.into_iter().map(|name| path.field(&name).to_string()).collect()
 }
 
-/// Embedded objects must say what they are.
+/// Checks that every embedded resource has an `apiVersion` and a `kind`.
 pub(super) fn validate_embedded(
     value: &Value,
     schema: &Schema,

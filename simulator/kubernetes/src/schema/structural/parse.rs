@@ -1,8 +1,4 @@
-//! Reading an `openAPIV3Schema`.
-//!
-//! Owns: the walk over a schema and the schemas in it.
-//! Always holds: what is not understood is refused, never skipped.
-//! Deliberately does not know: the object that the schema is for.
+//! Parses an `openAPIV3Schema` recursively. Unsupported features are rejected, never skipped.
 
 mod error;
 mod keywords;
@@ -22,7 +18,7 @@ use self::{
 };
 use super::schema::{Entries, Schema, Type};
 
-/// Whether a schema is part of the structure, or only limits values of it (`allOf` and so on).
+/// The role of a subschema: the root, part of the structure, or only a value constraint (as in `allOf`).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Level {
     Root,
@@ -83,7 +79,7 @@ fn properties(
         .flatten()
         .map(|(name, schema)| {
             let below = below(level);
-            // The metadata of the object may be limited, but is not described.
+            // A schema may constrain the root `metadata`, but does not define its structure.
             let level = match (level, name.as_str()) {
                 (Level::Root, "metadata") => Level::Limits,
                 _ => below,

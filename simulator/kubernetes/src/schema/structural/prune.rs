@@ -1,16 +1,15 @@
-//! Removal of fields that a schema does not have.
+//! Prunes fields that the schema does not declare. Metadata is pruned in `object_meta`.
 //!
-//! Always holds: where unknown fields are preserved, known ones are still pruned inside.
-//! Deliberately does not know: metadata; see `object_meta`.
+//! Where unknown fields are preserved, the contents of declared fields are still pruned.
 
 use serde_json::Value;
 
 use super::{field_error::FieldPath, schema::Schema};
 
-/// Fields that an object has without a schema saying so.
+/// Top-level fields that every object has, even if its schema does not declare them.
 const OBJECT_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
-/// Prunes a whole object and returns the paths of what is gone, sorted.
+/// Removes unknown fields from an object and returns their sorted paths.
 pub(super) fn prune(object: &mut Value, root: &Schema) -> Vec<String> {
     let mut pruner = Pruner::default();
     pruner.visit(object, Some(root), &FieldPath::root(), true);

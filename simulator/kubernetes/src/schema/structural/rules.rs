@@ -1,9 +1,8 @@
-//! `x-kubernetes-validations`: CEL rules on values.
+//! Walks an object and evaluates its CEL rules (`x-kubernetes-validations`), binding `self` and `oldSelf`. See [`Rule`]
+//! for compilation.
 //!
-//! Owns: the walk that brings each rule its `self` and `oldSelf`.
-//! Always holds: rules see non-null values only; a transition rule runs only where there is an
-//! old value, unless it takes it as an optional.
-//! Deliberately does not know: how rules are compiled; see [`Rule`].
+//! Invariants: rules run only on non-null values. A transition rule runs only if there is an old value, unless it sets
+//! `optionalOldSelf`.
 
 mod cel_value;
 mod conversions;
@@ -24,12 +23,12 @@ use super::{
     schema::Schema,
 };
 
-/// Whether a schema has rules anywhere.
+/// Whether a schema or any of its subschemas has CEL rules.
 pub(super) fn any(schema: &Schema) -> bool {
     !schema.rules.is_empty() || schema.below().any(any)
 }
 
-/// The rules that a whole object breaks.
+/// Evaluates all CEL rules on an object and returns the violations.
 pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let place = Place { rules: root, types: root, is_object: true, path: FieldPath::root() };
@@ -37,13 +36,13 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
     errors
 }
 
-/// A place on the walk.
+/// The schemas and path of the value being visited.
 struct Place<'a> {
-    /// Where the rules come from.
+    /// The schema that supplies the CEL rules.
     rules: &'a Schema,
-    /// What the values are: differs from `rules` inside `allOf`.
+    /// The schema that supplies the value's type. Differs from `rules` inside `allOf`.
     types: &'a Schema,
-    /// Whether a whole object with its metadata stands here.
+    /// Whether the value is the root or an embedded resource, and thus has metadata.
     is_object: bool,
     path: FieldPath,
 }

@@ -1,7 +1,6 @@
-//! The parsed schema of one place in a custom resource.
+//! The parsed form of a structural schema, built by `parse`.
 //!
-//! Always holds: patterns and rules are compiled; every nested schema is as valid as its parent.
-//! Deliberately does not know: JSON text; see `parse`.
+//! Invariants: all patterns and CEL rules are compiled, including those of nested schemas.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +33,7 @@ impl Type {
     }
 }
 
-/// What may stand at one place.
+/// One node of a parsed structural schema.
 #[derive(Debug, Default)]
 pub(super) struct Schema {
     pub(super) kind: Option<Type>,
@@ -55,17 +54,17 @@ pub(super) struct Schema {
     pub(super) rules: Vec<Rule>,
 }
 
-/// What a map may hold beyond its properties.
+/// The `additionalProperties` setting of an object schema.
 #[derive(Debug, Default)]
 pub(super) enum Entries {
-    /// `additionalProperties` is not there.
+    /// `additionalProperties` is not set.
     #[default]
     Unspecified,
-    /// Anything.
+    /// Any additional property is allowed (`true`).
     Any,
-    /// Nothing.
+    /// No additional property is allowed (`false`).
     None,
-    /// Values of this schema.
+    /// Additional properties must match this schema.
     Of(Box<Schema>),
 }
 
@@ -77,13 +76,13 @@ impl Entries {
         }
     }
 
-    /// Whether entries beyond the properties survive pruning.
+    /// Whether additional properties are allowed and thus survive pruning.
     pub(super) fn allowed(&self) -> bool {
         matches!(self, Self::Any | Self::Of(_))
     }
 }
 
-/// What tells items of a list apart.
+/// The `x-kubernetes-list-type` of an array, which determines how its items are identified.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) enum List {
     #[default]
@@ -92,7 +91,7 @@ pub(super) enum List {
     Map(Vec<String>),
 }
 
-/// Limits on values. Numbers as in the schema's JSON: comparisons are made on floats.
+/// The value constraints of a schema. Numeric bounds are compared as floats.
 #[derive(Debug, Default)]
 pub(super) struct Limits {
     pub(super) required: Vec<String>,
@@ -110,7 +109,7 @@ pub(super) struct Limits {
     pub(super) min_properties: Option<u64>,
 }
 
-/// A limit on numbers.
+/// A `minimum` or `maximum` constraint on a number.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bound {
     pub(super) value: f64,
@@ -118,12 +117,12 @@ pub(super) struct Bound {
 }
 
 impl Schema {
-    /// The schema of a field or entry of a map.
+    /// Returns the schema of the property `name`, falling back to `additionalProperties`.
     pub(super) fn field(&self, name: &str) -> Option<&Schema> {
         self.properties.get(name).or(self.entries.schema())
     }
 
-    /// Every schema directly below, alternatives included.
+    /// Returns all direct subschemas, including those of `allOf`, `anyOf`, `oneOf` and `not`.
     pub(super) fn below(&self) -> impl Iterator<Item = &Schema> {
         let alternatives = self.all_of.iter().chain(&self.any_of).chain(&self.one_of);
         (self.properties.values())

@@ -1,13 +1,13 @@
-//! The order of lists after a strategic merge patch.
+//! Orders list items after a strategic merge patch.
 //!
-//! Always holds: items that the patch names come in the order that it asks for; items that only
-//! the server has keep their order among themselves.
+//! Invariants: items named in the patch follow the patch's order. Items only in the live list keep their relative
+//! order.
 
 use serde_json::Value;
 
 use crate::schema::{go_format::go_format, patch::PatchError};
 
-/// What a patch adds or changes must come in the order that it asks for.
+/// Checks that the items a patch adds or changes are in the order of its `$setElementOrder` list.
 pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result<(), PatchError> {
     let kept: Vec<Value> =
         patch.iter().filter(|item| item.get(super::PATCH).is_none()).cloned().collect();
@@ -23,13 +23,13 @@ pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result
     ))
 }
 
-/// What tells items apart: their merge key, or themselves.
+/// Returns an item's merge key value, or the item itself in a list of primitives.
 fn id<'a>(item: &'a Value, key: &str) -> &'a Value {
     if key.is_empty() { item } else { item.get(key).unwrap_or(&Value::Null) }
 }
 
-/// Sorts a merged list: what the patch lists (in `$setElementOrder`, or itself) in that order,
-/// what only the server has where it was relative to the rest.
+/// Sorts a merged list. Items named in `$setElementOrder`, or else in the patch, follow that order. Items only in the
+/// live list keep their position relative to the others.
 pub(super) fn reorder(
     merged: Vec<Value>,
     live: &[Value],

@@ -1,30 +1,27 @@
-//! What is wrong with a schema, and where.
-//!
-//! Owns: [`SchemaError`].
-//! Deliberately does not know: the rules that schemas must follow.
+//! Errors in a CRD schema, with their location.
 
 use serde_json::Value;
 
 use crate::schema::structural::field_error::{ErrorKind, FieldError, FieldPath};
 
-/// Why a schema is not accepted.
+/// The reason a CRD schema is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SchemaError {
-    /// The real server refuses it too.
+    /// The schema is invalid; a real API server rejects it too.
     #[error("{path}: {problem}")]
     Invalid {
-        /// The place in the schema, for example `openAPIV3Schema.properties[spec].type`; what is
-        /// before it depends on the CRD's list of versions.
+        /// The location in the schema, such as `openAPIV3Schema.properties[spec].type`. It omits the prefix, which
+        /// depends on the CRD's list of versions.
         path: String,
-        /// For example `Required value: must not be empty for specified object fields`.
+        /// The error message, such as `Required value: must not be empty for specified object fields`.
         problem: String,
     },
-    /// The real server takes it; this one cannot.
+    /// A real API server accepts the schema, but it uses a feature that the simulator does not model.
     #[error("{path}: not modelled: {what}")]
     NotModelled {
-        /// The place in the schema.
+        /// The location in the schema.
         path: String,
-        /// What is asked for.
+        /// The feature that is not modelled.
         what: String,
     },
 }
@@ -35,7 +32,7 @@ impl From<FieldError> for SchemaError {
     }
 }
 
-/// A place in a schema, for errors.
+/// A location in a CRD schema, used to build errors.
 #[derive(Clone)]
 pub(crate) struct Place(FieldPath);
 
@@ -60,7 +57,7 @@ impl Place {
         FieldError::new(&self.0, ErrorKind::Invalid, value, detail).into()
     }
 
-    /// An invalid value that is shown as it is given.
+    /// Creates an `Invalid` error whose value is printed verbatim rather than as JSON.
     pub(crate) fn invalid_shown(&self, value: String, detail: impl Into<String>) -> SchemaError {
         FieldError::shown(&self.0, value, detail).into()
     }
@@ -83,7 +80,7 @@ impl Place {
         SchemaError::NotModelled { path: self.0.to_string(), what: what.into() }
     }
 
-    /// Says of an error below this place where it is.
+    /// Converts a field error to a schema error by prefixing its path with this location.
     pub(super) fn locate(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),

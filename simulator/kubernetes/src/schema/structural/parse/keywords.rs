@@ -1,5 +1,4 @@
-//! The keywords of a schema that are no schemas themselves.
-//!
+//! Parses the schema keywords whose values are not subschemas.
 
 use regex::Regex;
 use serde_json::{Map, Value};
@@ -11,7 +10,7 @@ use crate::schema::structural::{
     schema::{Bound, Limits, List, Type},
 };
 
-/// Reads the keywords of one schema that are no schemas themselves.
+/// Reads the keywords of one schema whose values are not subschemas, such as `type` and `maxLength`.
 pub(super) struct Reader<'a> {
     pub(super) fields: &'a Map<String, Value>,
     pub(super) place: &'a Place,

@@ -1,7 +1,4 @@
-//! The rules that make a schema structural.
-//!
-//! Always holds: a schema that passes says of every field what type it is, and every default and
-//! every rule fits the schema that it belongs to.
+//! Checks that a schema is structural: every field has a type, and all defaults and CEL rules match their schema.
 
 use serde_json::{Map, Value};
 
@@ -12,8 +9,8 @@ use crate::schema::structural::{
     values,
 };
 
-/// Keywords of JSON schema that a structural schema cannot have. What is no keyword at all does
-/// not survive the decoding of a CRD and is ignored here too.
+/// JSON Schema keywords that a structural schema must not use. Unknown keywords are ignored, because the API server
+/// drops them when it decodes the CRD.
 const FORBIDDEN: &[&str] =
     &["$ref", "additionalItems", "definitions", "dependencies", "patternProperties"];
 
@@ -59,7 +56,7 @@ pub(super) fn check_structure(
     check_default(schema, place)
 }
 
-/// Rules may only name fields that there are.
+/// Checks that the schema's CEL rules refer only to fields that exist.
 pub(super) fn check_rules(schema: &Schema, place: &Place, level: Level) -> Result<(), SchemaError> {
     let place = place.child("x-kubernetes-validations");
     let is_object = level == Level::Root || schema.embedded_resource;
@@ -67,7 +64,7 @@ pub(super) fn check_rules(schema: &Schema, place: &Place, level: Level) -> Resul
     rules.try_for_each(|(i, rule)| rule.check_fields(schema, is_object, &place.key(&i.to_string())))
 }
 
-/// Keys of a keyed list must be properties of its items that are always there.
+/// Checks that each key of a keyed list is an item property that is required or has a default.
 fn check_keys(keys: &[String], item: Option<&Schema>, place: &Place) -> Result<(), SchemaError> {
     let property = |key: &String| item.and_then(|item| item.properties.get(key));
     if keys.iter().any(|key| property(key).is_none()) {

@@ -1,9 +1,8 @@
-//! JSON values as CEL sees them, given their schema.
+//! Converts JSON values to CEL values according to their schema.
 //!
-//! Always holds: field names are escaped as rules must write them; keys of maps are not; fields
-//! that the schema does not have are invisible.
+//! Field names are escaped as rules must write them; map keys are not. Undeclared fields are omitted.
 
-#![expect(clippy::disallowed_types, reason = "what the CEL library takes")]
+#![expect(clippy::disallowed_types, reason = "the CEL library's API requires HashMap")]
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -17,7 +16,7 @@ use serde_json::Value;
 
 use crate::schema::structural::schema::{Schema, Type};
 
-/// Words of the language that cannot be field names.
+/// CEL reserved words, which must be escaped when used as field names.
 const RESERVED: &[&str] = &[
     "true",
     "false",
@@ -42,7 +41,7 @@ const RESERVED: &[&str] = &[
     "while",
 ];
 
-/// A whole object: its type and name are visible without being in the schema.
+/// Converts a resource. `apiVersion`, `kind` and the name are visible even if the schema omits them.
 pub(super) fn from_object(object: &Value, schema: &Schema) -> CelValue {
     let Value::Object(fields) = object else {
         return from_json(object, Some(schema));
@@ -64,7 +63,7 @@ pub(super) fn from_object(object: &Value, schema: &Schema) -> CelValue {
     to_map(map)
 }
 
-/// A value of a schema; without one, numbers and strings are what they look like.
+/// Converts a JSON value. Without a schema, the CEL type is inferred from the JSON type.
 pub(super) fn from_json(value: &Value, schema: Option<&Schema>) -> CelValue {
     let kind = schema.and_then(|schema| schema.kind);
     match value {
@@ -88,7 +87,7 @@ pub(super) fn from_json(value: &Value, schema: Option<&Schema>) -> CelValue {
     }
 }
 
-/// An optional that may hold a value.
+/// Converts an `Option` to a CEL optional value.
 pub(super) fn optional(value: Option<CelValue>) -> CelValue {
     let optional = value.map_or_else(OptionalValue::none, OptionalValue::of);
     CelValue::Opaque(Arc::new(optional))
@@ -133,11 +132,11 @@ fn from_text(text: &str, schema: Option<&Schema>) -> CelValue {
             .map(|bytes| CelValue::Bytes(Arc::new(bytes.0))),
         _ => None,
     };
-    // What does not convert has been reported by the check of the format already.
+    // Format validation has already reported strings that fail to convert.
     converted.unwrap_or(CelValue::String(text))
 }
 
-/// The name by which a rule reaches a field.
+/// Escapes a field name to the identifier that CEL rules use for it.
 pub(super) fn escape(name: &str) -> String {
     if RESERVED.contains(&name) {
         return format!("__{name}__");

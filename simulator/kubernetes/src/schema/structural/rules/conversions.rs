@@ -1,9 +1,9 @@
-//! Types, and what converts from one to another.
+//! CEL type names and conversion functions: `type`, `dyn`, `bool`, `int`, `duration` and `timestamp`. As CEL specifies,
+//! each conversion also accepts a value of its own type.
 //!
-//! Owns: `type`, `dyn` and `bool`, and the conversions that take more than a text: CEL lets each of them take its own type.
-//! Always holds: a type is what `type` gives for a value of it, so that the two can be compared.
+//! Invariants: a type name equals the result of `type` on a value of that type, so the two can be compared.
 
-#![expect(clippy::disallowed_types, reason = "what the CEL library takes")]
+#![expect(clippy::disallowed_types, reason = "the CEL library's API requires HashMap")]
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -14,14 +14,14 @@ use kube_cel::cel::{
     objects::{Key, Map, ValueType},
 };
 
-/// The types that rules may name by one word.
+/// The unqualified type names that rules may use.
 const TYPES: [&str; 10] =
     ["bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint"];
 
 const TIMESTAMP: &str = "google.protobuf.Timestamp";
 const DURATION: &str = "google.protobuf.Duration";
 
-/// Adds the functions and the names of types.
+/// Registers the conversion functions and type names in a CEL context.
 pub(super) fn add_to(context: &mut Context<'_>) {
     for name in TYPES {
         context.add_variable_from_value(name, named(name));
@@ -75,7 +75,7 @@ fn name_of(value: &Value) -> &'static str {
     }
 }
 
-/// The texts are those that Go's `strconv.ParseBool` takes.
+/// Implements CEL's `bool()`. Accepts the same strings as Go's `strconv.ParseBool`.
 fn to_bool(value: Value) -> Result<Value, ExecutionError> {
     match &value {
         Value::Bool(_) => Ok(value),
@@ -93,7 +93,7 @@ fn to_int(value: Value) -> Result<Value, ExecutionError> {
     Ok(match value {
         Value::Int(_) => value,
         Value::UInt(number) => Value::Int(i64::try_from(number).map_err(|_| overflows())?),
-        // As CEL's own: what does not fit is an error, and fractions are cut off.
+        // As in CEL, out-of-range values are errors and fractions are truncated.
         Value::Float(number) if number.abs() < 9.2e18 => Value::Int(number as i64),
         Value::Float(_) => return Err(overflows()),
         Value::String(ref text) => {

@@ -1,8 +1,6 @@
-//! Which fields of `self` a rule names, and whether there are such.
+//! Checks that the fields a CEL rule selects on `self` and `oldSelf` exist in the schema.
 //!
-//! Always holds: a rule that reaches for a field that the schema does not have is refused with
-//! its CRD, as a typo would otherwise show up with the first object only.
-//! Deliberately does not know: the types of operators and functions.
+//! This rejects a typo with the CRD instead of with the first object. Operators and functions are not type-checked.
 
 use kube_cel::cel::{
     IdedExpr,
@@ -12,17 +10,19 @@ use kube_cel::cel::{
 use super::cel_value;
 use crate::schema::structural::schema::{Schema, Type};
 
-/// What the schema says about an expression.
+/// The schema inferred for a CEL expression.
 enum Known<'a> {
-    /// The value of this schema; `object` when it is a whole object with metadata.
+    /// The expression has this schema. `object` is true for a whole resource with metadata.
     Value { schema: &'a Schema, object: bool },
-    /// Not a place of the schema: a computed value, or one that has no schema.
+    /// The schema is unknown: the expression is computed or refers to a value without a schema.
     Nothing,
 }
 
+/// Checks a CEL rule against the schema.
+///
 /// # Errors
-/// The first field that does not exist, or a rule that is no condition, in the words of the real
-/// compiler.
+///
+/// Returns the real compiler's message for the first undefined field, or if the rule is not boolean.
 pub(super) fn check(rule: &IdedExpr, schema: &Schema, object: bool) -> Result<(), String> {
     match known(rule, schema, object)? {
         Known::Value { schema, .. } if is_other_than_bool(schema) => {

@@ -1,7 +1,5 @@
-//! The functions that rules may call.
-//!
-//! Always holds: a function is known before a rule with it is accepted, so that no rule fails for
-//! want of one later.
+//! The functions that CEL rules may call. A rule is accepted only if all its functions exist, so evaluation never fails
+//! on a missing one.
 
 use std::sync::LazyLock;
 
@@ -10,7 +8,7 @@ use simulator_net::determinism::apart;
 
 use super::conversions;
 
-/// Every function; filling it takes longer than most rules.
+/// A CEL context with all functions. It is shared because building it costs more than most rules.
 pub(super) static LIBRARY: LazyLock<Context<'static>> = LazyLock::new(|| {
     apart(|| {
         let mut context = Context::default().with_all();
@@ -19,19 +17,22 @@ pub(super) static LIBRARY: LazyLock<Context<'static>> = LazyLock::new(|| {
     })
 });
 
-/// Who does not have a function.
+/// The reason a CEL function is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Missing {
-    /// It is not modelled.
+    /// A real API server has the function, but the simulator does not model it.
     Here,
-    /// Real servers do not have it either.
+    /// A real API server does not have the function either.
     Everywhere,
 }
 
+/// Checks that a CEL function is available.
+///
 /// # Errors
-/// When there is no such function.
+///
+/// Fails if the function is unknown or not modelled.
 pub(super) fn find(function: &str) -> Result<(), Missing> {
-    // Operators are spelled with signs.
+    // Operator names start with a symbol.
     let operator = !function.starts_with(|c: char| c.is_ascii_alphabetic());
     if operator || FUNCTIONS.contains(&function) {
         Ok(())
@@ -42,7 +43,7 @@ pub(super) fn find(function: &str) -> Result<(), Missing> {
     }
 }
 
-/// Functions that real servers have and this one does not.
+/// CEL functions that a real API server has but the simulator does not model.
 #[rustfmt::skip]
 const NOT_MODELLED: &[&str] = &[
     "optMap", "optFlatMap", "bind", "cel.bind", "existsOne", "transformList", "transformMap",

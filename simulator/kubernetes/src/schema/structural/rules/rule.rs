@@ -1,9 +1,7 @@
-//! One CEL rule.
+//! Compiles and evaluates one CEL validation rule.
 //!
-//! Owns: compilation, evaluation, and the wording of what is reported.
-//! Always holds: a rule uses only functions that exist here; a rule that cannot be evaluated
-//! counts as broken.
-//! Deliberately does not know: the cost budget; types are checked when a rule runs, not before.
+//! A rule that fails to evaluate counts as violated. Types are checked at evaluation, not at compilation, and the cost
+//! budget is not modelled.
 
 use std::cell::OnceCell;
 
@@ -20,7 +18,7 @@ use crate::schema::structural::{
     schema::Schema,
 };
 
-/// A compiled rule.
+/// A compiled CEL validation rule.
 #[derive(Debug)]
 pub(crate) struct Rule {
     rule: String,
@@ -31,18 +29,18 @@ pub(crate) struct Rule {
     optional_old_self: bool,
     program: Program,
     uses_old_self: bool,
-    /// As in the CRD.
+    /// The rule's original entry in `x-kubernetes-validations`.
     source: Value,
 }
 
-/// What rules are evaluated on.
+/// The value that CEL rules are evaluated on, with its old version, schema and path.
 pub(super) struct Subject<'a> {
     pub(super) value: &'a Value,
     pub(super) old: Option<&'a Value>,
     pub(super) schema: &'a Schema,
     pub(super) is_object: bool,
     pub(super) path: &'a FieldPath,
-    /// `value` and `old` as rules see them, made by the first rule and shared by all.
+    /// `value` and `old` converted to CEL values, computed once and shared by all rules.
     pub(super) seen: OnceCell<(CelValue, Option<CelValue>)>,
 }
 
@@ -60,8 +58,11 @@ impl Subject<'_> {
 }
 
 impl Rule {
+    /// Parses and compiles one entry of `x-kubernetes-validations`.
+    ///
     /// # Errors
-    /// When the rule does not compile, or uses what is not modelled.
+    ///
+    /// Fails if the rule does not compile or uses a function that is not modelled.
     pub(crate) fn parse(rule: &Value, place: &Place) -> Result<Self, SchemaError> {
         let text = |name| rule.get(name).and_then(Value::as_str).unwrap_or_default().trim();
         let source = text("rule");
@@ -86,8 +87,11 @@ impl Rule {
         })
     }
 
+    /// Checks the rule's field references against the schema.
+    ///
     /// # Errors
-    /// When the rule names a field that the schema does not have.
+    ///
+    /// Fails if the rule refers to a field that the schema does not declare.
     pub(crate) fn check_fields(
         &self,
         schema: &Schema,
@@ -95,14 +99,14 @@ impl Rule {
         place: &Place,
     ) -> Result<(), SchemaError> {
         if self.optional_old_self {
-            // Fields of an optional are not fields of a value.
+            // `oldSelf` is an optional here, so its selections cannot be checked against the schema.
             return Ok(());
         }
         fields::check(self.program.expression(), schema, is_object)
             .map_err(|detail| place.child("rule").invalid_shown(show(&self.source), detail))
     }
 
-    /// What is reported when the subject breaks the rule.
+    /// Evaluates the rule on `subject` and returns the error if it is violated.
     pub(super) fn check(&self, subject: &Subject<'_>) -> Option<FieldError> {
         if self.uses_old_self && subject.old.is_none() && !self.optional_old_self {
             return None;
@@ -112,7 +116,7 @@ impl Rule {
         let path = subject.path;
         match self.program.execute(&context) {
             Ok(CelValue::Bool(true)) => None,
-            // What is unchanged is forgiven, unless the change itself is what the rule judges.
+            // Ratcheting: an unchanged value is accepted, unless this is a transition rule.
             Ok(_) if !self.uses_old_self && subject.old == Some(subject.value) => None,
             Ok(_) => {
                 let path = match self.field_path.as_str() {
@@ -177,7 +181,7 @@ fn compile(source: &str, rule: &Value, place: &Place) -> Result<Program, SchemaE
     }
 }
 
-/// A rule as error texts show it.
+/// Formats a rule as it appears in the API server's error messages.
 fn show(rule: &Value) -> String {
     let text = |name| rule.get(name).cloned().unwrap_or_else(|| Value::from(""));
     let other = |name| rule.get(name).cloned().unwrap_or_default();
@@ -210,13 +214,13 @@ fn kind(reason: &str, place: &Place) -> Result<ErrorKind, SchemaError> {
     }
 }
 
-/// `.a.b['c']` as `a.b[c]`.
+/// Converts a rule's `fieldPath` to the form used in errors: `.a.b['c']` becomes `a.b[c]`.
 fn normalize_path(path: &str) -> String {
     let path = path.strip_prefix('.').unwrap_or(path);
     path.replace("['", "[").replace("']", "]")
 }
 
-/// The errors that rules meet in practice, in the words of the real evaluator.
+/// Translates common evaluation errors to the messages of the API server's CEL evaluator.
 fn reword(error: &ExecutionError) -> String {
     match error {
         ExecutionError::NoSuchKey(key) => format!("no such key: {key}"),
