@@ -1,8 +1,6 @@
-//! Who is a member, and which changes of members are allowed.
+//! The member list, the IDs of removed members, and etcd's validation of membership changes.
 //!
-//! Owns: the member list, the IDs of the removed, and etcd's strict reconfiguration checks.
-//! Always holds: a removed ID never comes back; no two members share a peer URL.
-//! Deliberately does not know: raft's configuration, which follows this one; who is reachable.
+//! Invariants: a removed ID is never reused; no two members share a peer URL.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,18 +9,18 @@ use raft::eraftpb::ConfState;
 
 use super::failure::Failure;
 
-/// A change of members.
+/// A membership change.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Change {
     /// Adds a voter or a learner.
     Add(PbMember),
     /// Turns a learner into a voter.
     Promote(u64),
-    /// Removes a member for good.
+    /// Removes a member permanently.
     Remove(u64),
 }
 
-/// The member list.
+/// The current members and the IDs of removed ones.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Membership {
     members: BTreeMap<u64, PbMember>,
@@ -66,7 +64,7 @@ impl Membership {
         self.get(id).is_some_and(|member| member.is_learner)
     }
 
-    /// Raft's configuration for these members.
+    /// Returns the Raft configuration (voters and learners) for these members.
     pub(super) fn conf_state(&self) -> ConfState {
         let ids = |learner: bool| {
             let members = self.members.values().filter(move |member| member.is_learner == learner);
@@ -75,7 +73,7 @@ impl Membership {
         ConfState::from((ids(false), ids(true)))
     }
 
-    /// Whether a change is still valid when its entry is applied.
+    /// Checks that a change is still valid when its log entry is applied.
     pub(super) fn validate(&self, change: &Change, max_learners: usize) -> Result<(), Failure> {
         match change {
             Change::Add(member) if self.is_removed(member.id) => Err(Failure::MemberNotFound),
@@ -99,7 +97,7 @@ impl Membership {
         }
     }
 
-    /// Carries out a valid change.
+    /// Applies a validated membership change.
     pub(super) fn apply(&mut self, change: Change) {
         match change {
             Change::Add(member) => {
@@ -117,7 +115,7 @@ impl Membership {
         }
     }
 
-    /// Notes what a member tells about itself; the removed are not listened to.
+    /// Records the name and client URLs that a member published. Ignores unknown and removed members.
     pub(super) fn publish(&mut self, told: &PbMember) {
         if let Some(member) = self.members.get_mut(&told.id) {
             member.name.clone_from(&told.name);
@@ -125,7 +123,7 @@ impl Membership {
         }
     }
 
-    /// Gives a member other peer URLs.
+    /// Updates a member's peer URLs. `drops_learner` reproduces the etcd bug that also clears the learner flag.
     pub(super) fn update(&mut self, told: &PbMember, drops_learner: bool) -> Result<(), Failure> {
         if !self.members.contains_key(&told.id) {
             return Err(Failure::MemberNotFound);
@@ -147,33 +145,33 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether enough voters have ever started for one more voter.
+    /// Whether the started voters would still form a quorum after a voter is added.
     pub(super) fn may_add_voter(&self) -> bool {
         let (voters, started) = self.count(None);
-        // The one exception lets a restored cluster of one grow again.
+        // The exception lets a restored single-member cluster grow again.
         (started == 1 && voters == 1) || started >= quorum(voters + 1)
     }
 
-    /// Whether enough voters have ever started for this one to go.
+    /// Whether the started voters would still form a quorum after voter `id` is removed.
     pub(super) fn may_remove_voter(&self, id: u64) -> bool {
         let (voters, started) = self.count(Some(id));
         started >= quorum(voters)
     }
 
-    /// Whether enough voters have ever started for a (started) learner to join them.
+    /// Whether the started voters would form a quorum after a started learner is promoted.
     pub(super) fn may_promote(&self) -> bool {
         let (voters, started) = self.count(None);
         started + 1 >= quorum(voters + 1)
     }
 
-    /// Voters, and how many of them have ever started, without one of them.
+    /// Returns the number of voters and how many of them have ever started, excluding `without`.
     fn count(&self, without: Option<u64>) -> (usize, usize) {
         let counted = || self.voters().filter(|member| Some(member.id) != without);
         (counted().count(), counted().filter(|member| !member.name.is_empty()).count())
     }
 }
 
-/// The majority of so many voters.
+/// Returns the quorum size for the given number of voters.
 pub(super) fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }

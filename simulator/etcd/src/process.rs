@@ -1,7 +1,6 @@
-//! The process that an etcd member is: its tasks, what it prints, and how it ends.
+//! The simulated OS process of an etcd member: its tasks, log output, SIGTERM handling and exit.
 //!
-//! Owns: log lines, the exit, SIGTERM, and ending every task at the exit.
-//! Always holds: nothing of a process runs after its exit; the sockets it had are closed.
+//! Invariants: when a process exits, all its tasks stop and its sockets close.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,33 +30,32 @@ use super::{
     web,
 };
 
-/// Log lines kept.
+/// Maximum number of log lines retained.
 const LOG_LINES: usize = 200;
-/// Last lines told with an exit.
+/// Maximum number of trailing log lines included in a [`ProcessExit`].
 const LAST_WORDS: usize = 40;
 
-/// How a process ended.
+/// The exit code and final log output of an etcd process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
-    /// The exit code.
     pub code: i32,
-    /// The last lines that it printed.
+    /// The last log lines printed before the exit.
     pub last_words: Vec<String>,
 }
 
-/// A member that was launched. Dropping it changes nothing.
+/// Handle to a launched etcd process. Dropping it does not stop the process.
 pub struct Running {
     console: Arc<Console>,
     exit: watch::Receiver<Option<Exit>>,
 }
 
 impl Running {
-    /// SIGTERM: hands leadership over if it has it, and exits.
+    /// Sends SIGTERM. The member transfers leadership if it is the leader, then exits.
     pub fn terminate(&self) {
         self.console.terminate.notify_one();
     }
 
-    /// Waits for the exit. Never returns when the host was killed: then nobody is left to tell.
+    /// Waits for the process to exit. Never completes if its host was killed.
     #[must_use]
     pub fn exited(&self) -> BoxFuture<Exit> {
         let mut exit = self.exit.clone();
@@ -69,28 +67,28 @@ impl Running {
         })
     }
 
-    /// Changes files that it can read.
+    /// Updates the contents of files mounted into the process.
     pub fn refresh_files(&self, changed: BTreeMap<String, Vec<u8>>) {
         self.console.files.lock().extend(changed);
     }
 
-    /// The last lines that it printed.
+    /// Returns the most recent log lines.
     #[must_use]
     pub fn logs(&self) -> Vec<String> {
         self.console.lines()
     }
 
-    /// Makes the cluster's database this large, as if as much had been written: it takes room and
-    /// time to copy, and no memory here. Members that join have to copy it, since the log begins
-    /// after it. With 0, what was made up is deleted and compacted; the file keeps its size until it is
-    /// defragmented. `false` when this member serves nobody or knows of no leader.
+    /// Grows the cluster's database to `bytes` with synthetic data, which takes disk space and transfer time but no
+    /// real memory. The log is compacted, so new members need a snapshot. Passing 0 deletes and compacts the synthetic
+    /// data; the file shrinks only on defragmentation. Returns `false` if this member is not serving or has no leader.
     #[must_use]
     pub fn grow_database(&self, bytes: u64) -> bool {
         let grow = Op::Grow(i64::try_from(bytes).unwrap_or(i64::MAX));
         self.server().is_some_and(|server| server.act(|member, _| member.propose(grow).is_some()))
     }
 
-    /// Flips a bit in the member's database, in something that nobody reads. `false` when it serves nobody.
+    /// Corrupts the member's database by flipping a bit in data that no client reads. Returns `false` if it is not
+    /// serving.
     #[must_use]
     pub fn damage_database(&self) -> bool {
         let server = self.server();
@@ -107,14 +105,14 @@ impl Running {
         server.is_some_and(|it| it.look(|member| member.state().has_alarm(crate::state::CORRUPT)))
     }
 
-    /// What it would tell clients now; `None` while it does not serve them.
+    /// Returns the member's current status, or `None` if it is not serving clients.
     #[must_use]
     pub fn glance(&self) -> Option<Glance> {
         Some(self.server()?.look(Glance::at))
     }
 
-    /// The status of what its metrics port would answer to a GET right now; `None` where only
-    /// asking can tell, also of other ports.
+    /// Returns the HTTP status that a GET on the metrics port would get now, without sending one. Returns `None` for
+    /// other ports, or if only a real request can determine it.
     #[must_use]
     pub fn status_at_once(&self, port: u16, path: &str) -> Option<u16> {
         let server = self.server()?;
@@ -126,29 +124,29 @@ impl Running {
         Some(status?.as_u16())
     }
 
-    /// What serves clients, while it does.
+    /// Returns the server, or `None` before it starts serving and after the process exits.
     fn server(&self) -> Option<Arc<Server>> {
         let runs = self.exit.borrow().is_none();
         self.console.server.get().filter(|_| runs)?.upgrade()
     }
 
-    /// How often clients called each method.
+    /// Returns the number of client calls per gRPC method.
     #[must_use]
     pub fn calls(&self) -> BTreeMap<&'static str, u64> {
         self.console.calls.lock().clone()
     }
 }
 
-/// What the world outside shares with the process.
+/// State shared between a process and its [`ProcessHandle`].
 struct Console {
     terminate: Notify,
     lines: Mutex<VecDeque<String>>,
     calls: Mutex<BTreeMap<&'static str, u64>>,
-    /// Files of mounted ConfigMaps and Secrets, by absolute path, as they are now.
+    /// Current contents of mounted ConfigMap and Secret files, by absolute path.
     files: Mutex<BTreeMap<String, Vec<u8>>>,
-    /// As they were when it started.
+    /// Contents of the mounted files when the process started.
     first_files: BTreeMap<String, Vec<u8>>,
-    /// Set once clients are served. Whoever looks must not keep alive what has ended with its host.
+    /// Set once the server serves clients. Weak, so that the handle does not keep a killed host's server alive.
     server: OnceLock<Weak<Server>>,
 }
 
@@ -166,7 +164,7 @@ impl Console {
     }
 }
 
-/// The process, as its own code sees it.
+/// The environment that a simulated etcd member runs in: network, clock, files, log and exit.
 pub(super) struct Process {
     net: Arc<dyn Net>,
     resolver: Arc<dyn Resolve>,
@@ -176,11 +174,11 @@ pub(super) struct Process {
     who: String,
     console: Arc<Console>,
     exit: watch::Sender<Option<Exit>>,
-    /// With what other members are met, once that has been read.
+    /// TLS settings for peer connections. Set once the configuration has been read.
     peer_tls: OnceLock<Option<PeerTls>>,
 }
 
-/// How grave a log line is.
+/// Severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Level {
     Info,
@@ -190,7 +188,7 @@ pub(super) enum Level {
 }
 
 impl Process {
-    /// A process on a host, and the handle for whoever started it.
+    /// Creates a process on `host`, and the handle that controls it.
     pub(super) fn new(
         net: Arc<dyn Net>,
         resolver: Arc<dyn Resolve>,
@@ -225,7 +223,7 @@ impl Process {
         (Arc::new(process), running)
     }
 
-    /// Time since the world began.
+    /// Returns the time since the simulation started.
     pub(super) fn now(&self) -> Duration {
         self.clock.elapsed()
     }
@@ -247,7 +245,7 @@ impl Process {
         *calls.entry(method).or_default() += 1;
     }
 
-    /// Lets others look at what serves clients now.
+    /// Makes the server accessible through the [`ProcessHandle`].
     pub(super) fn shows(&self, server: &Arc<Server>) {
         // A process starts one server.
         let _ = self.console.server.set(Arc::downgrade(server));
@@ -271,12 +269,12 @@ impl Process {
         self.console.print(line);
     }
 
-    /// Prints a line as it is.
+    /// Prints a line without log formatting.
     pub(super) fn print(&self, line: impl Into<String>) {
         self.console.print(line.into());
     }
 
-    /// Ends: the cluster has gone on to a later minor release than this one.
+    /// Exits with etcd's "invalid downgrade" error, because the cluster version is newer than this member's.
     pub(super) fn leave_behind(&self, version: Version, determined: Version) {
         let (own, determined) = (version.to_string(), determined.to_string());
         let (determined, _) = determined.rsplit_once('.').unwrap_or_default();
@@ -288,7 +286,7 @@ impl Process {
         self.exit(1);
     }
 
-    /// Prints what a panic prints, and ends the process.
+    /// Prints Go panic output and exits.
     pub(super) fn crash(&self, crash: &Crash, version: Version) {
         self.trace(crash);
         for line in crash.lines(version, self.clock.now()) {
@@ -297,7 +295,7 @@ impl Process {
         self.exit(crash::EXIT_CODE);
     }
 
-    /// Ends the process. Only the first exit counts.
+    /// Exits the process with `code`. Later calls have no effect.
     pub(super) fn exit(&self, code: i32) {
         self.exit.send_if_modified(|exit| {
             if exit.is_some() {
@@ -311,25 +309,25 @@ impl Process {
         });
     }
 
-    /// A file as it is now, or why there is none, as etcd says it.
+    /// Reads a mounted file's current contents. The error text matches etcd's.
     pub(super) fn file(&self, path: &str) -> Result<Vec<u8>, String> {
         let found = self.console.files.lock().get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
-    /// The same as it was when the process started.
+    /// Reads a mounted file as it was when the process started.
     pub(super) fn file_at_start(&self, path: &str) -> Result<Vec<u8>, String> {
         let found = self.console.first_files.get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
-    /// Runs a task of this process on its host; it ends with the process.
+    /// Spawns a task on the process's host. The task is cancelled when the process exits.
     pub(super) fn spawn(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         let process = Arc::clone(self);
         self.net.spawn(self.host, Box::pin(async move { process.while_it_lives(task).await }));
     }
 
-    /// Runs a future for as long as the process lives.
+    /// Runs `task` until it completes or the process exits.
     pub(super) async fn while_it_lives(&self, task: impl Future<Output = ()>) {
         let mut exit = self.exit.subscribe();
         let task = pin!(task);
@@ -352,12 +350,12 @@ impl Process {
         self.net.bind(self.host, port).await
     }
 
-    /// Whether others are sure to be there for as long as their connections are.
+    /// Whether the network is guaranteed to be free of faults for now, so that an open connection implies a live peer.
     pub(super) fn is_at_rest(&self) -> bool {
         self.net.is_at_rest()
     }
 
-    /// Bytes that a connection carries in a second.
+    /// Returns the bandwidth of a connection in bytes per second.
     pub(super) fn bandwidth(&self) -> u64 {
         self.net.bandwidth()
     }
@@ -372,7 +370,7 @@ impl Process {
         connect_by_name(net, resolver, self.host, name, port).await
     }
 
-    /// Has other members met like this.
+    /// Sets the TLS settings for peer connections.
     pub(super) fn talks_to_peers_over(&self, tls: Option<PeerTls>) {
         // A process reads its configuration once.
         let _ = self.peer_tls.set(tls);
@@ -391,7 +389,7 @@ impl Process {
         Ok(stream)
     }
 
-    /// The first address behind a name, as text.
+    /// Resolves `name` to its first IP address.
     pub(super) fn resolve(&self, name: &str) -> Option<String> {
         if let Ok(ip) = name.parse::<std::net::IpAddr>() {
             return Some(ip.to_string());

@@ -1,29 +1,27 @@
-//! A raft log: hard state, entries, and the snapshot that the entries follow.
+//! The in-memory Raft log: hard state, entries and the latest snapshot. [`super::disk`] handles durability.
 //!
-//! Owns: append with overwrite, compaction, and the log as raft reads it.
-//! Always holds: entries are contiguous and start right after `compacted`.
-//! Deliberately does not know: what is durable (see [`super::disk`]), what entries mean.
+//! Invariants: entries are contiguous and start right after `compacted`.
 
 use raft::{
     Error, GetEntriesContext, RaftState, Storage, StorageError,
     eraftpb::{ConfState, Entry, HardState, Snapshot},
 };
 
-/// The log of one member.
+/// One member's Raft log, which implements raft-rs's `Storage`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RaftLog {
     hard_state: HardState,
-    /// Index and term of the last entry that was thrown away.
+    /// Index and term of the last entry discarded by compaction.
     compacted: (u64, u64),
     entries: Vec<Entry>,
     snapshot: Snapshot,
-    /// For followers that need entries from before `compacted`.
+    /// Snapshot to send to followers that need compacted entries.
     offered: Option<Snapshot>,
     /// The configuration that raft starts with; set when the log is opened.
     conf_state: ConfState,
 }
 
-/// Something to be written to a log.
+/// A batch of changes to write to a [`RaftLog`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Write {
     pub(super) hard_state: Option<HardState>,
@@ -45,12 +43,15 @@ impl RaftLog {
     fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         let keep = first.index.saturating_sub(self.compacted.0 + 1);
-        assert!(keep <= self.entries.len() as u64, "raft appends without gaps");
+        assert!(
+            keep <= self.entries.len() as u64,
+            "appended Raft entries must not leave a gap in the log"
+        );
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
         self.entries.extend_from_slice(entries);
     }
 
-    /// Replaces everything by a snapshot received from the leader.
+    /// Replaces the whole log with a snapshot received from the leader.
     fn install(&mut self, snapshot: Snapshot) {
         let (index, term) = position(&snapshot);
         self.entries.clear();
@@ -60,8 +61,8 @@ impl RaftLog {
         self.snapshot = snapshot;
     }
 
-    /// Keeps a snapshot of the member's own, and only the `catch_up` entries before it. The very
-    /// first entry goes in any case, as etcd has it (`compactRaftLog` in its `server.go`).
+    /// Stores a local snapshot and discards all but the last `catch_up` entries before it. The first entry is always
+    /// discarded, as in `compactRaftLog` in etcd's `server.go`.
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
         let first_kept = position(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
         self.snapshot = snapshot;
@@ -75,7 +76,7 @@ impl RaftLog {
         }
     }
 
-    /// Throws away what was never committed: what `force-new-cluster` does first.
+    /// Discards uncommitted entries, which is the first step of `force-new-cluster`.
     pub(super) fn drop_uncommitted(&mut self) {
         let keep = self.hard_state.commit.saturating_sub(self.compacted.0);
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
@@ -129,7 +130,7 @@ impl RaftLog {
     }
 }
 
-/// Index and term of a snapshot; zero when it is empty.
+/// Returns a snapshot's index and term, or zeros if it is empty.
 pub(super) fn position(snapshot: &Snapshot) -> (u64, u64) {
     (snapshot.get_metadata().index, snapshot.get_metadata().term)
 }

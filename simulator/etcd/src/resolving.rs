@@ -1,7 +1,6 @@
-//! Whether two lists of URLs lead to the same places.
+//! etcd's comparison of two URL lists, which resolves host names only if the URLs differ as text.
 //!
-//! Owns: etcd's comparison, which looks names up only when the texts differ, and then waits for DNS.
-//! Always holds: a name that is not known is tried again each second until the deadline.
+//! A failed DNS lookup is retried every second until the deadline.
 
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use super::{
 
 const RETRY: Duration = Duration::from_secs(1);
 
-/// `Ok` when they do; else why not, in etcd's words.
+/// Checks that two URL lists resolve to the same addresses. The error text matches etcd's.
 pub(super) async fn urls_are_equal(
     process: &Process,
     one: &[String],
@@ -50,7 +49,7 @@ async fn resolve_all(
 }
 
 async fn resolve(process: &Process, url: &Url, deadline: Instant) -> Result<String, String> {
-    // etcd takes this name as it is.
+    // etcd does not resolve `localhost`.
     if url.host() == "localhost" {
         return Ok(url.to_string());
     }
@@ -62,7 +61,7 @@ async fn resolve(process: &Process, url: &Url, deadline: Instant) -> Result<Stri
         let host = format!("{}:{}", url.host(), url.port());
         process.log(Level::Warn, "failed to resolve URL Host", &[("host", &host)]);
         if !waits {
-            process.trace(format_args!("waits for DNS to know {}", url.host()));
+            process.trace(format_args!("waits for {} to resolve in DNS", url.host()));
             waits = true;
         }
         if Instant::now() >= deadline {

@@ -1,8 +1,7 @@
-//! `etcdutl snapshot restore`.
+//! Simulates `etcdutl snapshot restore`, which creates a data dir from a snapshot.
 //!
-//! Owns: a data dir made of a snapshot that a simulated member has sent.
-//! Always holds: the new member and its cluster have IDs as at a bootstrap; of the old ones nothing is left. A data
-//! dir that has something in it is refused.
+//! Invariants: the member and cluster IDs are derived as at bootstrap, and the old ones are discarded; a non-empty data
+//! dir is rejected.
 
 use std::collections::BTreeMap;
 
@@ -21,30 +20,30 @@ use super::{
     urls::parse_initial_cluster,
 };
 
-/// Bytes of the checksum behind the database.
+/// Length of the SHA-256 checksum appended to the database in a snapshot.
 const CHECKSUM: usize = 32;
 
-/// Why no data dir was made, in the words of `etcdutl`.
+/// An error from restoring a snapshot. The messages imitate `etcdutl`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreFailed {
-    /// Something is there.
+    /// The data dir is not empty.
     #[error("data-dir {0:?} not empty or could not be read")]
     NotEmpty(String),
-    /// The snapshot was damaged.
+    /// The snapshot does not match its checksum.
     #[error("expected sha256 does not match the database")]
     Checksum,
-    /// It is no database.
+    /// The snapshot does not contain a valid database.
     #[error("{0}")]
     Database(String),
-    /// The arguments do not fit.
+    /// The command-line arguments are missing or invalid.
     #[error("{0}")]
     Arguments(String),
 }
 
-/// Makes a data dir of a snapshot, as `etcdutl` does with these arguments.
+/// Restores a snapshot into a new data dir, like `etcdutl snapshot restore` with the given arguments.
 ///
 /// # Errors
-/// See [`RestoreFailed`].
+/// See [`RestoreError`].
 pub fn restore(
     arguments: &[String],
     snapshot: &[u8],
@@ -88,10 +87,10 @@ pub fn restore(
         scheduled = dump.revision;
     }
     let mut state = State::load(dump);
-    // A member that starts ends the compaction that was told to it.
+    // A real member finishes the scheduled compaction when it starts.
     if scheduled > state.store.compacted() {
         let compacted = state.store.compact(scheduled);
-        compacted.map_err(|failure| RestoreFailed::Database(format!("{failure:?}")))?;
+        compacted.map_err(|failure| RestoreFailed::Database(failure.to_string()))?;
     }
     state.cluster = identity.cluster;
     state.members = Membership::new(members, []);

@@ -1,10 +1,7 @@
-//! From a command line to a serving member.
+//! A member's startup sequence, from parsing the command line to serving clients.
 //!
-//! Owns: the order of a start, and how a refusal is told.
-//! Always holds: a refusal has etcd's exit code and last words; peers are answered only after the
-//! member knows its place, clients only after it has told the cluster its name.
-//! Deliberately does not know: how a member without data finds its place, and what happens once it
-//! runs.
+//! Invariants: a failed start has etcd's exit code and log output; a member serves peers only once it has its identity,
+//! and clients only once it has published its name to the cluster.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -32,22 +29,22 @@ use super::{
     web,
 };
 
-/// From exec to the first system call of interest.
+/// Simulated time between exec and the start of etcd's own work.
 const EXEC: Duration = Duration::from_millis(30);
 
-/// How often bbolt tries again to lock a file (`flockRetryTimeout`).
+/// Interval between bbolt's attempts to lock its file (`flockRetryTimeout`).
 const LOCK_RETRY: Duration = Duration::from_millis(50);
 
-/// Why a start failed.
+/// The reason that a member failed to start.
 #[derive(Debug)]
 enum Failed {
-    /// The usual way: a fatal log line, and exit code 1.
+    /// An ordinary startup error: a fatal log line and exit code 1.
     Refused(String),
-    /// Its cluster is of this later minor release: the same, with words of its own.
+    /// The cluster has this newer minor version, so the member exits with "invalid downgrade".
     LeftBehind(Version),
-    /// A panic.
+    /// etcd panicked during startup.
     Crashed(Crash),
-    /// It has joined the others, and cannot serve clients.
+    /// The member joined the cluster, but its client listener failed.
     Listener(String),
 }
 
@@ -57,7 +54,7 @@ impl From<String> for Failed {
     }
 }
 
-/// Runs a member from start to end.
+/// Runs a member from launch until it exits.
 pub(super) async fn run(process: Arc<Process>, launch: Launch) {
     sleep(EXEC).await;
     let Launch { argv, env, files, disks, version, seed, .. } = launch;
@@ -82,7 +79,7 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
     };
     let started = tokio::select! {
         biased;
-        // Go's own handler ends a process that has not installed one; as PID 1 with status 2.
+        // Until etcd installs its SIGTERM handler, Go's default ends the process, with status 2 as PID 1.
         () = process.terminated() => return process.exit(2),
         started = starting => started,
     };
@@ -93,7 +90,7 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
         }
         Err(Failed::Crashed(crash)) => process.crash(&crash, version),
         Err(Failed::Listener(error)) => {
-            process.trace(format_args!("serves no clients: {error}"));
+            process.trace(format_args!("failed to serve clients: {error}"));
             process.log(Level::Fatal, "listener failed", &[("error", &error)]);
             process.exit(1);
         }
@@ -112,7 +109,7 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
     }
 }
 
-/// Waits until no other process has the data dir, as etcd does when it opens its database.
+/// Waits for an exclusive lock on the data dir, as etcd does when it opens its database.
 async fn lock(dir: &Dir) -> Arc<()> {
     loop {
         match dir.try_lock() {
@@ -174,8 +171,8 @@ async fn start(
 
 type Listening = (Url, Box<dyn Listener>);
 
-/// Opens the ports of these URLs. A simulated host has one interface, and whoever listens on it
-/// is also reached by `localhost`, so two URLs with one port are one listener.
+/// Binds the ports of `urls`. A simulated host has one interface, which also serves `localhost`, so URLs with the same
+/// port share a listener.
 async fn listen(process: &Process, urls: &[Url]) -> Result<Vec<Listening>, Failed> {
     let mut listeners = Vec::new();
     let mut ports = BTreeSet::new();
@@ -187,7 +184,7 @@ async fn listen(process: &Process, urls: &[Url]) -> Result<Vec<Listening>, Faile
     Ok(listeners)
 }
 
-/// The data dir, and whether it was made because there was none.
+/// Opens the data dir, or creates it on first start. Also returns whether it was created.
 async fn data_dir(
     process: &Process,
     config: &Config,
@@ -232,7 +229,7 @@ fn check_cluster_version(cluster: Option<&str>, own: Version) -> Result<(), Fail
     Err(Failed::LeftBehind(determined))
 }
 
-/// Tells the cluster this member's name and client URLs, until that has worked.
+/// Publishes this member's name and client URLs to the cluster, retrying until it succeeds.
 async fn publish(server: &Arc<Server>) {
     let told = server.look(|member| PbMember {
         id: member.id(),
@@ -243,13 +240,13 @@ async fn publish(server: &Arc<Server>) {
     loop {
         match tell(server, told.clone()).await {
             Ok(_) => return,
-            // The process is about to end.
+            // The process is about to exit.
             Err(Failure::Stopped) => std::future::pending().await,
             Err(failure) => {
                 let message = "failed to publish local member to cluster through raft";
                 let error = failure.to_string();
                 server.process().log(Level::Warn, message, &[("error", &error)]);
-                // A failure that comes at once must not make a loop without a pause.
+                // Avoid a busy loop if the failure is immediate.
                 sleep(Duration::from_millis(100)).await;
             }
         }

@@ -1,8 +1,6 @@
-//! The replicated state of a cluster, as one member has applied it.
+//! The replicated state machine: members, cluster version, keys, leases, alarms and auth.
 //!
-//! Owns: members, cluster version, keys, leases, alarms, and how commands change them.
-//! Always holds: the same entries in the same order give the same state on every member.
-//! Deliberately does not know: raft, time, which member it runs on.
+//! Invariants: applying the same entries in the same order gives the same state on every member.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,12 +19,11 @@ use super::{
     version::{Quirks, Version},
 };
 
-/// Alarm types.
+/// Value of etcd's `AlarmType` for the NOSPACE alarm.
 pub(super) const NO_SPACE: i32 = 1;
 pub(super) const CORRUPT: i32 = 2;
 
-/// What applying a command gave; of headers, all but the revision is filled in where the answer is
-/// sent.
+/// The result of applying a command. Response headers hold only the revision; the RPC layer fills in the rest.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Applied {
     Nothing,
@@ -40,22 +37,23 @@ pub(super) enum Applied {
     Members(Vec<PbMember>),
 }
 
-/// The state.
+/// The cluster's replicated state, as applied by one member.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct State {
     pub(super) cluster: u64,
     pub(super) members: Membership,
-    /// `MAJOR.MINOR.0`, once decided.
+    /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
-    /// The cluster has gone back to an earlier release, which has other rules for what a log holds, since the last
-    /// snapshot. Whoever replays the log finds that out anew (`ClusterVersionSet` in etcd's `apply.go`).
+    /// Whether the cluster version was downgraded since the last snapshot. This forces a snapshot, because the older
+    /// release has different rules for log entries. Replaying the log sets it again (`ClusterVersionSet` in etcd's
+    /// `apply.go`).
     pub(super) went_back: bool,
-    /// The version that it prepares to go back to.
+    /// The target version of the downgrade in progress.
     pub(super) downgrade: Option<String>,
     pub(super) store: Store,
-    /// Granted seconds by lease.
+    /// Granted TTL in seconds, by lease ID.
     pub(super) leases: BTreeMap<i64, i64>,
-    /// Who may do what.
+    /// Users, roles and permissions.
     pub(super) auth: Auth,
     alarms: BTreeSet<(i32, u64)>,
 }
@@ -70,7 +68,7 @@ impl State {
         self.alarms.iter().any(|(alarm, _)| *alarm == kind)
     }
 
-    /// Keys attached to a lease.
+    /// Returns the keys attached to a lease.
     pub(super) fn lease_keys(&self, lease: i64) -> Vec<Vec<u8>> {
         self.store.attached_to(lease)
     }
@@ -143,7 +141,7 @@ impl State {
         }
     }
 
-    /// Whether somebody may have this done. Nobody is asked for a compaction, or for a new lease.
+    /// Checks that the caller is permitted to perform `op`. Compactions and lease grants need no permission.
     fn may(&self, asker: &Asker, op: &Op) -> Result<(), AuthFailure> {
         match op {
             Op::Put(put) => self.may_put(asker, put),
@@ -191,7 +189,7 @@ impl State {
         Ok(())
     }
 
-    /// Whoever ends a lease deletes its keys.
+    /// Checks that the caller can write every key attached to a lease, because revoking it deletes them.
     pub(super) fn may_end_lease(&self, asker: &Asker, lease: i64) -> Result<(), AuthFailure> {
         if lease == 0 || self.auth.check_root(asker).is_ok() {
             return Ok(());
@@ -200,7 +198,7 @@ impl State {
         keys.try_for_each(|key| self.auth.check_write(asker, &key, &[]))
     }
 
-    /// Whether somebody may read every key that is attached to a lease.
+    /// Checks that the caller can read every key attached to a lease.
     pub(super) fn may_see_lease(&self, asker: &Asker, lease: i64) -> Result<(), AuthFailure> {
         self.auth.check_known(asker)?;
         if self.auth.check_root(asker).is_ok() {
@@ -210,13 +208,13 @@ impl State {
         keys.try_for_each(|key| self.auth.check_read(asker, &key, &[]))
     }
 
-    /// A header with the revision that a write was applied at. Others may be applied before its
-    /// answer leaves, and a client must not take theirs for its own.
+    /// Returns a header with the revision of the write just applied. It is captured here because later writes may be
+    /// applied before the response is sent.
     fn applied(&self) -> Option<PbResponseHeader> {
         Some(PbResponseHeader { revision: self.store.revision(), ..PbResponseHeader::default() })
     }
 
-    /// With an alarm CORRUPT raised, of whichever member, nobody changes keys or leases.
+    /// Rejects changes to keys and leases while any member has a CORRUPT alarm.
     fn refuse_while_corrupt(&self, op: &Op) -> Result<(), Failure> {
         let changes_data = matches!(
             op,
@@ -230,7 +228,7 @@ impl State {
         if changes_data && self.has_alarm(CORRUPT) { Err(Failure::Corrupt) } else { Ok(()) }
     }
 
-    /// With an alarm NOSPACE raised, puts, transactions that put and lease grants fail.
+    /// Rejects puts, transactions with puts, and lease grants while a NOSPACE alarm is active.
     fn refuse_growth_without_space(&self, op: &Op) -> Result<(), Failure> {
         let grows = match op {
             Op::Put(_) | Op::LeaseGrant(_) => true,
@@ -369,7 +367,7 @@ mod tests {
         let mut state = State::default();
         let mut revision = || match apply(&mut state, put("k", 0)) {
             Ok(Applied::Put(response)) => response.header.map(|header| header.revision),
-            other => panic!("a put gave {other:?}"),
+            other => panic!("unexpected result of a put: {other:?}"),
         };
         assert_eq!([revision(), revision()], [Some(2), Some(3)]);
     }

@@ -1,9 +1,7 @@
-//! A member's sides of TLS.
+//! A member's TLS configuration and handshakes, for client and peer connections.
 //!
-//! Owns: what it shows to clients and to other members, and whom it trusts.
-//! Always holds: certificates and keys are read again at every greeting, the authorities once, when the process
-//! starts, as etcd does (`client/pkg/transport/listener.go`).
-//! Deliberately does not know: who signs what, and what is said on a connection.
+//! Invariants: as in etcd (`client/pkg/transport/listener.go`), certificates and keys are reloaded at every handshake,
+//! but CAs are read only at process start.
 
 use std::{io, sync::Arc};
 
@@ -24,7 +22,7 @@ use super::{
     process::Process,
 };
 
-/// Greets whoever has connected; tells the common name in his certificate, if he has shown one.
+/// Performs the server side of a TLS handshake. Also returns the common name of the client certificate, if any.
 pub(super) async fn accept(
     process: &Process,
     tls: Option<&ServerTls>,
@@ -43,7 +41,7 @@ fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     Some(name.as_str().ok()?.to_owned())
 }
 
-/// Greets the member at the other end, which is expected to have this name.
+/// Performs the client side of a TLS handshake with a peer whose certificate must be valid for `name`.
 pub(super) async fn connect(
     process: &Process,
     tls: Option<&PeerTls>,
@@ -56,7 +54,7 @@ pub(super) async fn connect(
     Ok(Stream::new(greeted.await?))
 }
 
-/// What is shown to whoever connects, or why there is nothing, in the words of etcd 3.5.21 and 3.7.4.
+/// Builds the TLS server configuration. Error texts match etcd 3.5.21 and 3.7.4.
 pub(super) fn server(
     process: &Process,
     tls: Option<&ServerTls>,
@@ -118,7 +116,7 @@ fn certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem).flatten().collect()
 }
 
-/// What cannot be read is trusted by nobody.
+/// Parses a PEM bundle of trusted CAs, skipping invalid certificates.
 fn roots(pem: &[u8]) -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(pem));

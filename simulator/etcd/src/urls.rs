@@ -1,11 +1,10 @@
-//! Peer and client URLs, checked as etcd checks them.
+//! Parses and validates peer and client URLs and `--initial-cluster` values as etcd does.
 //!
-//! Owns: the form `http://host:port`, lists of it, and the `name=url,...` map of an initial cluster.
-//! Always holds: a [`Url`] has a scheme, a host and a port; lists are sorted.
+//! Invariants: a [`Url`] has a scheme, a host and a port; URL lists are sorted.
 
 use std::{collections::BTreeMap, fmt};
 
-/// One URL.
+/// A validated etcd peer or client URL of the form `scheme://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Url {
     text: String,
@@ -13,16 +12,16 @@ pub struct Url {
     port: u16,
 }
 
-/// A URL that etcd would not take.
+/// Error for a URL that etcd would reject.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct BadUrl(String);
 
 impl Url {
-    /// Reads one URL.
+    /// Parses one URL.
     ///
     /// # Errors
-    /// When the scheme is neither http nor https, the port is missing, or there is a path.
+    /// Fails if the scheme is not `http` or `https`, the port is missing, or the URL has a path.
     pub fn parse(text: &str) -> Result<Self, BadUrl> {
         let text = text.trim();
         let rest = match text.split_once("://") {
@@ -48,25 +47,25 @@ impl Url {
         Ok(Self { text: text.to_owned(), host, port })
     }
 
-    /// Whether it is served over TLS.
+    /// Whether the scheme is `https`.
     #[must_use]
     pub fn is_secure(&self) -> bool {
         self.text.starts_with("https")
     }
 
-    /// Reads a comma-separated list, sorted.
+    /// Parses a comma-separated list of URLs and sorts it.
     ///
     /// # Errors
-    /// When it is empty or one of its URLs is wrong.
+    /// Fails if the list is empty or any URL is invalid.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, BadUrl> {
         let parts: Vec<&str> = text.split(',').collect();
         Self::parse_all(&parts)
     }
 
-    /// Reads several URLs, sorted.
+    /// Parses several URLs and sorts them.
     ///
     /// # Errors
-    /// When there is none or one is wrong.
+    /// Fails if the list is empty or any URL is invalid.
     pub fn parse_all<S: AsRef<str>>(texts: &[S]) -> Result<Vec<Self>, BadUrl> {
         if texts.is_empty() {
             return Err(BadUrl("no valid URLs given".to_owned()));
@@ -77,19 +76,18 @@ impl Url {
         Ok(urls)
     }
 
-    /// `http` or `https`.
+    /// Returns `http` or `https`.
     #[must_use]
     pub fn scheme(&self) -> &str {
         if self.is_secure() { "https" } else { "http" }
     }
 
-    /// Host name or address, without brackets.
+    /// Returns the host name or IP address, without IPv6 brackets.
     #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// Port.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
@@ -102,20 +100,20 @@ impl fmt::Display for Url {
     }
 }
 
-/// The texts of several URLs.
+/// Converts URLs to strings.
 #[must_use]
 pub fn texts(urls: &[Url]) -> Vec<String> {
     urls.iter().map(Url::to_string).collect()
 }
 
-/// Reads `name=url,name=url`; a name may come more than once.
+/// Parses an `--initial-cluster` value (`name=url,name=url`). A name may appear more than once.
 ///
 /// # Errors
-/// When a pair lacks its name or a URL is wrong.
+/// Fails if a name is empty or a URL is invalid.
 pub fn parse_initial_cluster(text: &str) -> Result<BTreeMap<String, Vec<Url>>, BadUrl> {
     let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
     for pair in text.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
-        // Without a name it is a name without a URL.
+        // An entry without `=` is treated as a name with an empty URL.
         let (name, url) = pair.split_once('=').unwrap_or((pair, ""));
         if name.is_empty() {
             return Err(BadUrl(format!("empty name given for {pair:?}")));
@@ -134,7 +132,7 @@ mod tests {
     #[test]
     fn a_url_without_port_scheme_or_with_a_path_is_refused() {
         for wrong in ["http://a", "a:2380", "ftp://a:1", "http://a:1/x", "http://a:b", ""] {
-            assert!(Url::parse(wrong).is_err(), "{wrong} was taken");
+            assert!(Url::parse(wrong).is_err(), "invalid URL {wrong} was accepted");
         }
     }
 

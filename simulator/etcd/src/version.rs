@@ -1,8 +1,6 @@
-//! Versions of etcd, and how they differ where an operator can notice.
+//! etcd versions, and the differences between them that an operator can observe.
 //!
-//! Owns: the table of quirks; every difference between versions is a field of [`Quirks`].
-//! Always holds: nothing else in the simulated etcd compares versions.
-//! Deliberately does not know: what the quirks do; the code that asks does.
+//! Invariants: every version-dependent behaviour is a field of [`Quirks`]; no other code branches on the release.
 
 use std::{fmt, str::FromStr};
 
@@ -11,37 +9,33 @@ use tonic::Code;
 /// A version of etcd, such as 3.5.21.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
-    /// Major.
     pub major: u16,
-    /// Minor.
     pub minor: u16,
-    /// Patch.
     pub patch: u16,
 }
 
-/// A text that is not a version.
+/// Error for a string that is not a valid etcd version.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("read {0:?} as a version: write it as MAJOR.MINOR.PATCH, for example 3.6.16")]
+#[error("invalid etcd version {0:?}: expected MAJOR.MINOR.PATCH, for example 3.6.16")]
 pub struct NotAVersion(String);
 
 impl Version {
-    /// A version from its three numbers.
     #[must_use]
     pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
         Self { major, minor, patch }
     }
 
-    /// What a cluster of this version calls its cluster version: `3.5.0`.
+    /// Returns the corresponding cluster version, which has patch number 0, for example `3.5.0`.
     #[must_use]
     pub const fn of_cluster(self) -> Self {
         Self { patch: 0, ..self }
     }
 
-    /// The quirks of this version.
+    /// Returns the version-dependent behaviour of this etcd release.
     #[must_use]
     pub fn quirks(self) -> Quirks {
         let since_36 = self >= Self::new(3, 6, 0);
-        // A fix lands in each minor by its own patch release.
+        // A fix is backported to each minor release in a different patch release.
         let fixed = |in_35, in_36| match (self.major, self.minor) {
             (3, ..=4) => false,
             (3, 5) => self.patch >= in_35,
@@ -97,72 +91,72 @@ impl FromStr for Version {
     }
 }
 
-/// Whom the alarm CORRUPT names where members' hashes differ after a compaction (`CompactHashCheck` in etcd's
+/// Which members get the CORRUPT alarm when hashes differ after a compaction (`CompactHashCheck` in etcd's
 /// `server/etcdserver/corrupt.go` at v3.5.6, v3.5.21 and v3.6.14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Names {
-    /// The first member whose hash is not the leader's, whoever of the two is right.
+    /// Blames the first member whose hash differs from the leader's, even if the leader is the corrupt one.
     WhoDiffersFromTheLeader,
-    /// The member with the ID 0, which is nobody ("It isn't clear which member's data is corrupted").
+    /// Raises the alarm for member ID 0, meaning the whole cluster ("It isn't clear which member's data is corrupted").
     Nobody,
-    /// Everybody who has not what a majority has; nobody where there is no majority.
+    /// Blames every member whose hash differs from the majority's, or member ID 0 if there is no majority.
     WhoDiffersFromAMajority,
 }
 
-/// What differs from version to version.
+/// Behaviour that differs between etcd releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quirks {
-    /// `member add` wants every voter connected for 5 s; later a quorum of the grown cluster
-    /// (etcd-io/etcd pull requests 21667 and 21669).
+    /// Whether `member add` requires every voter to have been connected for 5 s. Later releases only require a quorum
+    /// of the enlarged cluster (etcd-io/etcd pull requests 21667 and 21669).
     pub add_needs_every_voter: bool,
-    /// `member update` of a learner turns it into a voter in the member list, though not in raft
-    /// (etcd-io/etcd issue 21694).
+    /// Whether `member update` turns a learner into a voter in the member list, though not in Raft (etcd-io/etcd issue
+    /// 21694).
     pub update_drops_learner: bool,
     /// The gRPC code of `rpc not supported for learner`.
     pub learner_refusal: Code,
-    /// Watches from a negative revision are refused; before, they begin now.
+    /// Whether a watch from a negative revision is rejected. Older releases start it at the current revision.
     pub no_watch_before_the_beginning: bool,
-    /// There is a flag `--max-learners`; before, the limit is 1.
+    /// Whether the `--max-learners` flag exists. Older releases allow one learner.
     pub max_learners_flag: bool,
-    /// `/livez` and `/readyz` exist.
+    /// Whether the `/livez` and `/readyz` endpoints exist.
     pub livez_and_readyz: bool,
-    /// A learner fails `/readyz` by the check `non_learner`; before, clients are sent to it.
+    /// Whether a learner fails the `non_learner` check of `/readyz`. In older releases it is ready and gets client
+    /// traffic.
     pub learners_are_unready: bool,
-    /// `/health` tells a reason.
+    /// Whether the `/health` response has a `reason` field.
     pub health_has_reason: bool,
-    /// A joining member gives up on a silent peer's version after the request timeout (7 s);
-    /// before, it waits for as long as the connection lives.
+    /// Whether a joining member's version request to a peer times out (after 7 s). Older releases wait until the
+    /// connection closes.
     pub version_probe_is_bounded: bool,
-    /// The line before the last of a failed start is `bootstrap failed`, and not `failed to start
-    /// etcd`.
+    /// Whether a failed start logs `bootstrap failed` instead of `failed to start etcd` before the fatal line.
     pub names_the_bootstrap: bool,
-    /// Maintenance tells the storage version and the quota, and which revision a hash is of.
+    /// Whether Maintenance responses include the storage version, the quota and the hash revision.
     pub tells_storage: bool,
-    /// With authentication on, only who has said who he is sees members, their state, alarms and leases, and only root
-    /// compacts.
+    /// Whether, with auth enabled, reading members, status, alarms and leases requires authentication, and compaction
+    /// requires root.
     pub asks_who_looks: bool,
-    /// Maintenance refuses whoever may not do something with the code and the words of all other calls.
+    /// Whether the Maintenance service returns auth errors with the same codes and messages as the other services.
     pub translates_refusals_in_maintenance: bool,
-    /// What a member tells the cluster of itself is a request like any other, and `--max-request-bytes`
-    /// can be too little for it. The member then never serves a client (`publishV3` in `server.go`).
+    /// Whether `--max-request-bytes` also applies to a member publishing its own name and URLs. If the limit is too
+    /// low, the member never serves clients (`publishV3` in `server.go`).
     pub limits_own_requests: bool,
-    /// The default mode of automatic compaction is one of the flag: with a configuration file, a retention in
-    /// units of time is refused, and a bare number is none (etcd issue 14894).
+    /// Whether the default auto-compaction mode is missing when a configuration file is used. A retention given as a
+    /// duration is then rejected, and a bare number disables compaction (etcd issue 14894).
     pub files_have_no_compaction_mode: bool,
-    /// Data of a later minor release is refused by what is written in it, and not by what the log says of the
-    /// cluster.
+    /// Whether data from a newer minor release is rejected based on its storage version, instead of the cluster version
+    /// in the log.
     pub knows_the_version_of_its_storage: bool,
-    /// A leader's answer to a linearizable read is dropped by a member that does not list it (`IsResponseMsg` in raft's
-    /// `util.go`).
+    /// Whether a member drops ReadIndex responses from a leader that is not in its member list (`IsResponseMsg` in
+    /// raft's `util.go`).
     pub reads_need_a_listed_leader: bool,
-    /// What stands between the two fields of an alarm in a status, and after them.
+    /// The whitespace between and after the two fields of an alarm in a `Status` response.
     pub blanks_around_alarms: (&'static str, &'static str),
-    /// Whom the alarm CORRUPT names after a compaction.
+    /// Which members get the CORRUPT alarm when the compact hash check fails.
     pub names_the_corrupt: Names,
     /// Default of `--snapshot-count`.
     pub snapshot_count: u64,
-    /// Applied entries after which the log loses its first one, and everybody who joins needs a
-    /// snapshot (`memorySnapshotCount` and `compactRaftLog` in etcd's `server.go`).
+    /// Number of applied entries after which the log is first compacted, so that new members need a snapshot
+    /// (`memorySnapshotCount` and `compactRaftLog` in etcd's `server.go`).
     pub first_compaction: u64,
 }
 

@@ -1,8 +1,7 @@
-//! What a member does by the clock.
+//! A member's periodic work: Raft ticks, cluster version updates and lease expiry. [`super::beats`] schedules the
+//! ticks.
 //!
-//! Owns: ticks, the cluster version, and the expiry of leases.
-//! Always holds: only a leader decides versions and lets leases expire, and both through the log.
-//! Deliberately does not know: when ticks are due; see [`super::beats`].
+//! Invariants: only the leader decides the cluster version and expires leases, both through the Raft log.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,16 +10,16 @@ use etcd_client::proto::PbLeaseRevokeRequest;
 use super::Member;
 use crate::{command::Op, config::Config, failure::Failure, state::Applied, version::Version};
 
-/// How often the leader looks at the members' versions, and at leases.
+/// Interval between the leader's checks of the members' etcd versions.
 pub(super) const VERSIONS_EVERY: Duration = Duration::from_secs(4);
 const LEASES_EVERY: Duration = Duration::from_millis(500);
-/// Until the members' versions are known, the cluster is taken to be this old.
+/// Cluster version assumed until the versions of all members are known.
 const OLDEST: Version = Version::new(3, 0, 0);
-/// No database has an older format.
+/// The oldest storage version that a database can have.
 const OLDEST_FORMAT: Version = Version::new(3, 5, 0);
 
 impl Member {
-    /// A heartbeat interval has passed.
+    /// Advances Raft by one heartbeat interval and runs any periodic work that is due.
     pub(super) fn tick(&mut self, now: Duration) {
         if self.counts(now) {
             self.raft.tick();
@@ -41,29 +40,30 @@ impl Member {
         self.advance(now);
     }
 
-    /// Brings the first election closer, as etcd does once it knows that nobody leads.
+    /// Fast-forwards the election timer until `keep_ticks` remain, as etcd does at startup when there is no leader.
     pub(crate) fn hurry_election(&mut self, keep_ticks: usize) {
         self.raft.skip_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
     }
 
-    /// Peers whose stream is up.
+    /// Returns the number of peers with an active stream.
     pub(crate) fn active_peers(&self) -> usize {
         self.links.len()
     }
 
-    /// Remaining and granted seconds of a lease; only the leader knows.
+    /// Returns a lease's remaining and granted TTL in seconds. Only the leader tracks expiry; other members return
+    /// `None`.
     pub(crate) fn lease_left(&self, id: i64, now: Duration) -> Option<(i64, i64)> {
         let granted = *self.state.leases.get(&id)?;
         let left = self.leases.deadlines.get(&id)?.saturating_sub(now);
         Some((i64::try_from(left.as_secs()).unwrap_or(i64::MAX), granted))
     }
 
-    /// An ID for a lease whose client did not choose one.
+    /// Generates a lease ID, for grant requests that do not specify one.
     pub(crate) fn choose_lease_id(&mut self) -> i64 {
         (self.take_request_id() >> 1).cast_signed()
     }
 
-    /// The shortest time that a lease is granted for, in seconds.
+    /// Returns the minimum lease TTL in seconds.
     pub(crate) fn shortest_lease(&self) -> i64 {
         self.leases.shortest
     }
@@ -82,7 +82,7 @@ impl Member {
         self.state.cluster_version.as_ref()?.parse().ok()
     }
 
-    /// The database comes to have the format of the cluster's version, some time after that was decided.
+    /// Updates the database's storage version to match the cluster version. Runs periodically, so it lags behind.
     fn follow_format(&mut self) {
         let format = self.version_of_cluster();
         let format =
@@ -93,7 +93,7 @@ impl Member {
         }
     }
 
-    /// The cluster is of the oldest member's version, and goes back only when it was told to.
+    /// Proposes the lowest member version as the cluster version. Lowers it only during a requested downgrade.
     pub(super) fn decide_cluster_version(&mut self) {
         let current = self.version_of_cluster();
         let target = self.state.downgrade.as_ref();
@@ -102,7 +102,7 @@ impl Member {
             if current.is_some_and(|current| current > target) {
                 drop(self.propose(Op::ClusterVersion(target.to_string())));
             } else if latest == Some(target) {
-                // All have gone there.
+                // All members run the target version, so the downgrade is complete.
                 drop(self.propose(Op::Downgrade(String::new())));
             }
             return;
@@ -112,16 +112,16 @@ impl Member {
             (Some(current), Some(oldest)) if oldest > current => oldest,
             (Some(_), _) => return,
         };
-        // Without a leader there is nothing to decide; the answer matters to nobody.
+        // The result is not needed: the next check proposes again if this proposal is lost.
         drop(self.propose(Op::ClusterVersion(decided.to_string())));
     }
 
-    /// The oldest version among members, if every member's is known.
+    /// Returns the lowest etcd version among the members, or `None` if any version is unknown.
     fn oldest_member(&self) -> Option<Version> {
         self.members_versions()?.into_iter().min()
     }
 
-    /// Versions of all members, if every one is known.
+    /// Returns the etcd versions of all members, or `None` if any is unknown.
     fn members_versions(&self) -> Option<Vec<Version>> {
         let versions = self.state.members.ids().map(|id| {
             if id == self.id { Some(self.version) } else { self.links.get(&id).map(|l| l.version) }
@@ -132,13 +132,13 @@ impl Member {
     fn revoke_expired(&mut self, now: Duration) {
         let expired = self.leases.expired(now);
         for id in expired {
-            // Revoked again at the next look if this one gets lost.
+            // If this proposal is lost, the next expiry check repeats it.
             drop(self.propose(Op::LeaseRevoke(PbLeaseRevokeRequest { id })));
         }
     }
 }
 
-/// When leases end; kept by the leader only, as etcd does.
+/// Lease expiry deadlines. As in etcd, only the leader tracks them.
 #[derive(Debug)]
 pub(super) struct Leases {
     shortest: i64,
@@ -153,7 +153,7 @@ impl Leases {
         Self { shortest: shortest as i64, leads: false, deadlines: BTreeMap::new() }
     }
 
-    /// A new leader gives every lease its full time again.
+    /// Resets the deadlines after a leadership change. A new leader restarts every lease with its full TTL.
     pub(super) fn role_changed(&mut self, leads: bool, leases: &BTreeMap<i64, i64>, now: Duration) {
         self.leads = leads;
         self.deadlines.clear();

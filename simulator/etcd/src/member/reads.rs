@@ -1,8 +1,6 @@
-//! Linearizable reads: ask the leader how far the log is committed, wait until that is applied.
+//! Linearizable reads, using Raft's ReadIndex: get the commit index from the leader, then wait until it is applied.
 //!
-//! Owns: the reads in progress, and when to ask again.
-//! Always holds: a read is answered only after an index confirmed during the read is applied.
-//! Deliberately does not know: what is read, how long the client waits.
+//! Invariants: a read completes only once an index confirmed during that read has been applied.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,10 +10,10 @@ use tokio::sync::oneshot;
 use super::{Answer, Asked, Member};
 use crate::failure::Failure;
 
-/// An index not confirmed within this time is asked for again.
+/// Delay before an unconfirmed ReadIndex request is resent.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// The reads in progress.
+/// Linearizable reads that are waiting for a read index, or for it to be applied.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
     waiting: BTreeMap<u64, Read>,
@@ -29,8 +27,8 @@ struct Read {
 }
 
 impl Reads {
-    /// Notes the indexes that the leader has confirmed. One confirmation serves every read that
-    /// was asked before it, as raft confirms in order.
+    /// Records the read indexes that the leader confirmed. Raft confirms in order, so each one also covers all earlier
+    /// reads.
     pub(super) fn confirmed(&mut self, states: &[ReadState], applied: u64) {
         for state in states {
             let Some(id) = id_of(&state.request_ctx) else {
@@ -50,7 +48,7 @@ impl Reads {
         let ready = self.waiting.iter().filter(|(_, read)| is_ready(read)).map(|(id, _)| *id);
         for id in ready.collect::<Vec<_>>() {
             if let Some(read) = self.waiting.remove(&id) {
-                // Whoever asked may have given up.
+                // The caller may have dropped the receiver.
                 let _ = read.asked.send(Ok(()));
             }
         }
@@ -58,14 +56,15 @@ impl Reads {
 
     pub(super) fn fail_all(&mut self, failure: &Failure) {
         for (_, read) in std::mem::take(&mut self.waiting) {
-            // Whoever asked may have given up.
+            // The caller may have dropped the receiver.
             let _ = read.asked.send(Err(failure.clone()));
         }
     }
 }
 
 impl Member {
-    /// Asks for a point in the log that everything written before now is below.
+    /// Starts a linearizable read. The result arrives once this member has applied all writes committed before the
+    /// call.
     pub(crate) fn read(&mut self, now: Duration) -> Answer<()> {
         let (asked, answer) = oneshot::channel();
         if self.stopped {
@@ -83,7 +82,7 @@ impl Member {
         !self.reads.waiting.is_empty()
     }
 
-    /// Forgets reads that nobody waits for, and asks again for those that wait too long.
+    /// Drops cancelled reads and resends ReadIndex requests that are overdue.
     pub(super) fn tend_reads(&mut self, now: Duration) {
         self.reads.waiting.retain(|_, read| !read.asked.is_closed());
         let mut due = Vec::new();
@@ -98,7 +97,7 @@ impl Member {
         }
     }
 
-    /// Asks again for every unconfirmed read: a new leader forgot them.
+    /// Resends all unconfirmed ReadIndex requests, which are lost when the leader changes.
     pub(super) fn resend_reads(&mut self) {
         let unconfirmed = self.reads.waiting.iter().filter(|(_, read)| read.index.is_none());
         for id in unconfirmed.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -107,7 +106,7 @@ impl Member {
     }
 }
 
-/// Names a read among those of all members.
+/// Encodes the ReadIndex request context, which identifies a read across the whole cluster.
 fn context(member: u64, id: u64) -> Vec<u8> {
     [member.to_be_bytes(), id.to_be_bytes()].concat()
 }

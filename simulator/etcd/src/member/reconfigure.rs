@@ -1,9 +1,6 @@
-//! Requests that change the members, with etcd's checks before they are proposed.
+//! Membership change requests, and the `--strict-reconfig-check` rules that etcd applies before proposing them.
 //!
-//! Owns: who counts as connected, and the rules of `--strict-reconfig-check`.
-//! Always holds: the checks look at this member's own links and list, not at the leader's, except
-//! for promotion, which only the leader can judge.
-//! Deliberately does not know: what happens to the change once it is proposed.
+//! Invariants: checks use this member's own connections and member list. Only the leader can check a promotion.
 
 use std::time::Duration;
 
@@ -14,13 +11,13 @@ use crate::{
     state::Applied,
 };
 
-/// A peer counts as healthy when its stream has been up for longer than this.
+/// A peer counts as healthy once its stream has been up for this long.
 const HEALTHY_AFTER: Duration = Duration::from_secs(5);
-/// A learner may be promoted when it has this much of the leader's log.
+/// Percentage of the leader's log that a learner must have before it can be promoted.
 const READY_PERCENT: u64 = 90;
 
 impl Member {
-    /// Whether a member may be added now.
+    /// Checks that a voter or learner can be added now.
     pub(crate) fn may_add(&self, learner: bool, now: Duration) -> Result<(), Failure> {
         if !self.config.strict_reconfig {
             return Ok(());
@@ -38,7 +35,7 @@ impl Member {
         if enough { Ok(()) } else { Err(Failure::Unhealthy) }
     }
 
-    /// Whether this member may be removed now.
+    /// Checks that member `id` can be removed now.
     pub(crate) fn may_remove(&self, id: u64, now: Duration) -> Result<(), Failure> {
         if !self.config.strict_reconfig || self.state.members.is_learner(id) {
             return Ok(());
@@ -47,7 +44,7 @@ impl Member {
             return Err(Failure::NotEnoughStarted);
         }
         if id != self.id && !self.links.contains_key(&id) {
-            // One that is down is no part of the quorum that works.
+            // A disconnected member is not part of the active quorum, so removing it is safe.
             return Ok(());
         }
         let voters = self.state.members.voters().count();
@@ -57,7 +54,7 @@ impl Member {
         Ok(())
     }
 
-    /// Whether this learner may be promoted now, as far as the leader can tell.
+    /// Checks that learner `id` can be promoted now. Fails unless this member is the leader.
     pub(crate) fn may_promote(&self, id: u64) -> Result<(), Failure> {
         let own = self.raft.matched(self.id).ok_or(Failure::NotLeader)?;
         let matched = self.raft.matched(id).ok_or(Failure::MemberNotFound)?;
@@ -70,7 +67,7 @@ impl Member {
         Ok(())
     }
 
-    /// Proposes a change of members; `None` while there is no leader to take it.
+    /// Proposes a membership change. Returns `None` if there is no leader or this member has stopped.
     pub(crate) fn propose_change(&mut self, change: &Change) -> Option<Answer<Applied>> {
         let request = self.take_request_id();
         if self.stopped || !self.raft.propose_change(encode_change(change, request)) {
@@ -79,7 +76,7 @@ impl Member {
         Some(self.wait_for(request))
     }
 
-    /// The voter to hand leadership to: the one connected for longest.
+    /// Returns the voter to transfer leadership to: the one that has been connected longest.
     pub(crate) fn transferee(&self) -> Option<u64> {
         let voters = self.state.members.voters().filter(|voter| voter.id != self.id);
         let linked = voters.filter_map(|voter| Some((self.links.get(&voter.id)?.since, voter.id)));

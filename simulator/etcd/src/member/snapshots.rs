@@ -1,7 +1,6 @@
-//! Snapshots of the applied state: taken to shorten the log, received to catch up.
+//! Raft snapshots of the applied state: taken to compact the log, and installed to catch up with the leader.
 //!
-//! Owns: when one is taken, and what receiving one replaces.
-//! Always holds: a snapshot at an index is the state after exactly that entry.
+//! Invariants: a snapshot at an index holds the state after exactly that entry.
 
 use std::time::Duration;
 
@@ -12,8 +11,8 @@ use super::Member;
 use crate::{command::StateDump, raft_log::position, state::State};
 
 impl Member {
-    /// Takes a snapshot when enough has been applied since the last one, and one for every follower
-    /// that needs it.
+    /// Takes a snapshot if enough entries were applied since the last one, and prepares one for followers that lag
+    /// behind the log.
     pub(super) fn snapshot_if_due(&mut self) {
         let since = self.applied.saturating_sub(self.snapshot_at);
         let first = self.snapshot_at == 0 && since > self.config.first_compaction;
@@ -22,7 +21,7 @@ impl Member {
         } else if self.state.went_back || first || since > self.config.snapshot_count {
             self.shorten_log(self.config.catch_up);
         }
-        // Like etcd's, it is as new as can be: a member's word of where it serves may be in it.
+        // As in etcd, send the latest state: it may contain a member's published client URLs.
         let lacking = self.raft.somebody_lacks_entries();
         if lacking && self.raft.offered() != Some(self.applied) {
             let snapshot = self.snapshot();
@@ -44,7 +43,7 @@ impl Member {
         self.effects.lines.push(format!("took a snapshot at index {}", self.applied));
     }
 
-    /// Replaces the state by one received from the leader.
+    /// Replaces the applied state with a snapshot received from the leader.
     pub(super) fn install(&mut self, snapshot: &Snapshot, now: Duration) {
         let index = position(snapshot).0;
         self.state = state_of(snapshot);
@@ -64,7 +63,7 @@ impl Member {
     }
 }
 
-/// The snapshot of a state.
+/// Encodes `state` as a Raft snapshot at the given index and term.
 pub(crate) fn snapshot_of(state: &State, index: u64, term: u64) -> Snapshot {
     let mut snapshot = Snapshot { data: state.dump().encode_to_vec(), ..Snapshot::default() };
     let metadata = snapshot.mut_metadata();
@@ -74,9 +73,9 @@ pub(crate) fn snapshot_of(state: &State, index: u64, term: u64) -> Snapshot {
     snapshot
 }
 
-/// The state in a snapshot.
+/// Decodes the applied state from a Raft snapshot.
 pub(crate) fn state_of(snapshot: &Snapshot) -> State {
     let dump = StateDump::decode(snapshot.data.as_slice())
-        .expect("snapshots travel whole, and members send only what they encoded");
+        .expect("a snapshot should decode: members only send complete snapshots that they encoded");
     State::load(dump)
 }

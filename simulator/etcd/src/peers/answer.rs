@@ -1,8 +1,7 @@
-//! Answering on the peer port.
+//! Server side of the peer port: admits peers, answers their requests and streams Raft messages to them.
 //!
-//! Owns: who is let in, and sending a peer its messages.
-//! Always holds: a removed member is told so; a member of another cluster gets nothing but the
-//! answers that a joining member needs before it can know the cluster.
+//! Invariants: a removed member is notified of its removal; a member of another cluster can only query the member list
+//! and the version, which it needs in order to join.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -21,17 +20,17 @@ use super::{
 };
 use crate::{member::Member, process::Level, server::Server, state::Applied, tls};
 
-/// A connection that asks nothing for this long is closed.
+/// Time that a new connection has to send its request before it is closed.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// A stream without messages shows life this often.
+/// Interval between keepalive frames on an idle stream.
 const SHOW_LIFE: Duration = Duration::from_millis(1667);
 
-/// Serves the peer port for as long as the process lives.
+/// Accepts connections on the peer port until the process exits.
 pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, is_secure: bool) {
     while let Ok((stream, _)) = listener.accept().await {
         let served = Arc::clone(&server);
         server.process().spawn(async move {
-            // A connection that breaks concerns only whoever dialled it.
+            // The dialling peer handles a broken connection.
             let _ = match is_secure {
                 false => answer(&served, stream).await,
                 true => match greet(&served, stream).await {
@@ -54,14 +53,14 @@ async fn greet(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> {
     greeted.map(|(stream, _)| stream)
 }
 
-/// What follows an answer on its connection.
+/// How a peer connection is used after the reply has been sent.
 enum Then {
     Nothing,
-    /// This member's messages.
+    /// Send this member's Raft messages to the peer.
     Messages(mpsc::Receiver<Letter>),
-    /// The peer's messages.
+    /// Receive the peer's Raft messages.
     Posts,
-    /// The peer's database.
+    /// Receive a database snapshot from the peer.
     Copy,
 }
 
@@ -89,7 +88,7 @@ async fn decide(server: &Arc<Server>, question: &Question) -> (Said, Then) {
         return (Said::NotMe, Then::Nothing);
     };
     let said = match ask {
-        // A member that only wants to join asks these, and has no cluster yet.
+        // A joining member sends these before it knows the cluster ID.
         Ask::Members => Said::Members(server.look(|member| member.state().members.list())),
         Ask::Version => Said::Version,
         _ => match refuse(server, question) {
@@ -158,7 +157,7 @@ async fn welcome(server: &Arc<Server>, question: &Question, ask: Ask) -> (Said, 
     (said, Then::Nothing)
 }
 
-/// Takes the messages of a peer that dials to bring them.
+/// Receives Raft messages on a connection that the sending peer dialled (etcd's "pipeline").
 async fn take(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
     loop {
         let body = read_frame(&mut stream).await?;
@@ -169,7 +168,7 @@ async fn take(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
     }
 }
 
-/// Sends a peer its messages until either side has enough.
+/// Streams queued Raft messages to a peer until the outbox or the connection closes.
 pub(super) async fn deliver(
     server: &Arc<Server>,
     peer: u64,
@@ -198,7 +197,7 @@ pub(super) async fn deliver(
         }
     };
     let hanging_up = async {
-        // The peer says nothing on this connection; what can be read is its end.
+        // The peer sends nothing on this connection, so the read only detects a close.
         let mut end = [0];
         reading.read(&mut end).await.map(|_| ())
     };

@@ -1,11 +1,10 @@
-//! Copying a large database to a peer that lags behind: size over bandwidth.
+//! Transfers a large database snapshot to a lagging peer, taking size / bandwidth of simulated time.
 //!
-//! Owns: the connection that a copy has for itself, as in etcd, and its pace on both sides.
-//! Always holds: a copy goes on only while both sides hear each other; what breaks off begins anew
-//! from its start; a peer's other messages do not wait for it.
-//! Deliberately does not know: what is in a snapshot. Most of a large database is made up
-//! ([`Running::grow_database`](crate::Running::grow_database)), so its bytes are not sent: each
-//! part of a copy is an empty frame that comes when the part would have.
+//! Most of a large database is synthetic ([`grow_database`](crate::ProcessHandle::grow_database)), so its bytes are not
+//! sent: each chunk is an empty frame, delayed as if it carried the data.
+//!
+//! Invariants: as in etcd, a transfer has its own connection and does not delay other messages; it needs connectivity
+//! in both directions; an interrupted transfer restarts from the beginning.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -23,14 +22,14 @@ use super::{
 };
 use crate::server::Server;
 
-/// Parts per second. What takes less than one of them goes with the other messages.
+/// Chunks sent per second. A snapshot smaller than one chunk is sent on the regular message stream.
 const PARTS: u64 = 10;
-/// A peer that hears nothing for this long hangs up (`ConnReadTimeout` in etcd's `rafthttp`).
+/// The receiver closes the connection after this long without data (`ConnReadTimeout` in etcd's `rafthttp`).
 const PATIENCE: Duration = Duration::from_secs(5);
-/// After this long the kernel gives up on what nobody acknowledges.
+/// Time after which the kernel stops retransmitting unacknowledged TCP data.
 const GIVEN_UP: Duration = Duration::from_secs(924);
 
-/// Sends a snapshot on a connection of its own if that takes noticeable time; `false` if not.
+/// Starts sending a snapshot on a dedicated connection. Returns `false` if it is small enough for the regular stream.
 pub(crate) fn begin(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.look(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();
@@ -45,14 +44,14 @@ pub(crate) fn begin(server: &Arc<Server>, message: &Message) -> bool {
 async fn copy(server: Arc<Server>, message: Message, size: u64) {
     let (peer, process) = (message.to, server.process());
     let mebibytes = size >> 20;
-    process.trace(format_args!("copies {mebibytes} MiB to {peer:x}"));
+    process.trace(format_args!("starts sending a {mebibytes} MiB snapshot to {peer:x}"));
     match send(&server, &message, size).await {
         Ok(()) => {
-            process.trace(format_args!("has copied {mebibytes} MiB to {peer:x}"));
+            process.trace(format_args!("finished sending a {mebibytes} MiB snapshot to {peer:x}"));
             server.act(|member, now| member.snapshot_sent(peer, now));
         }
         Err(error) => {
-            process.trace(format_args!("copies no more to {peer:x}: {}", error.kind()));
+            process.trace(format_args!("failed to send a snapshot to {peer:x}: {}", error.kind()));
             server.act(|member, _| member.unreachable(peer, true));
         }
     }
@@ -76,12 +75,13 @@ async fn send(server: &Arc<Server>, message: &Message, size: u64) -> io::Result<
         left -= part;
         hand_over(&mut stream, &[]).await?;
     }
-    let body =
-        message.write_to_bytes().expect("a message without required fields can always be written");
+    let body = message
+        .write_to_bytes()
+        .expect("encoding a Raft message should not fail: it has no required fields");
     hand_over(&mut stream, &body).await
 }
 
-/// Sends a part and waits until it has arrived.
+/// Sends one chunk and waits for its acknowledgement.
 async fn hand_over(stream: &mut Stream, part: &[u8]) -> io::Result<()> {
     let arriving = async {
         write_frame(stream, part).await?;
@@ -90,7 +90,7 @@ async fn hand_over(stream: &mut Stream, part: &[u8]) -> io::Result<()> {
     timeout(GIVEN_UP, arriving).await?
 }
 
-/// Takes a copy, and the state in it once all of it is there.
+/// Receives a snapshot in chunks and passes it to Raft once it is complete.
 pub(super) async fn take(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
     loop {
         let part = timeout(PATIENCE, read_frame(&mut stream)).await??;

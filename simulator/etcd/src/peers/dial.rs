@@ -1,8 +1,7 @@
-//! Dialling peers: for the stream of their messages, and for single questions.
+//! Client side of the peer port: dials peers for their message streams and for single requests.
 //!
-//! Owns: when a stream is dialled again, and what a refusal means.
-//! Always holds: a peer is dialled at most every 100 ms, under its name, which is looked up anew
-//! each time; a stream on which nothing comes is held on to, as etcd does, until the kernel gives up.
+//! Invariants: a peer is dialled at most every 100 ms, with a fresh DNS lookup each time; as in etcd, a silent stream
+//! stays open until TCP keepalive fails.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -24,20 +23,18 @@ use crate::{
     version::Version,
 };
 
-/// Members that can dial each other do so in less.
+/// Time to wait for a peer to dial back before falling back to a pipeline connection.
 const CALLS_WITHIN: Duration = Duration::from_secs(1);
-/// Least time between two attempts.
+/// Minimum interval between dial attempts.
 const AGAIN: Duration = Duration::from_millis(100);
-/// Silence after which the kernel ends a connection: 30 s until the first keepalive probe, then nine of
-/// them 15 s apart (`net.Dialer` in Go, with what `NewTransport` in etcd's `client/pkg/transport` sets).
-/// The 5 s that rafthttp asks for are never in force: `http.Transport` ignores `Dial`, which would
-/// set them, beside `DialContext`.
+/// Idle time after which TCP keepalive closes a connection: 30 s until the first probe, then nine probes 15 s apart
+/// (Go's `net.Dialer`, as configured by `NewTransport` in etcd's `client/pkg/transport`). rafthttp's 5 s timeout never
+/// applies: it is set in `Dial`, which `http.Transport` ignores when `DialContext` is set.
 const SILENCE: Duration = Duration::from_secs(165);
-/// Longer than a stream that is well is ever quiet.
+/// Idle time after which a stream counts as stalled. A healthy stream sends keepalives more often.
 const QUIET: Duration = Duration::from_secs(4);
 
-/// Keeps the stream from a peer up for as long as there is someone to tell its URLs. A stream that
-/// is up stays up when they change; only the next attempt goes elsewhere.
+/// Redials the stream from a peer until the `urls` sender is dropped. A URL change only affects the next attempt.
 pub(super) async fn keep_stream(
     server: Arc<Server>,
     peer: u64,
@@ -98,7 +95,7 @@ async fn stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify)
                     () = post(server, peer, url, calls) => io::ErrorKind::Other,
                 };
                 let process = server.process();
-                process.trace(format_args!("hears {peer:x} no more: {kind}"));
+                process.trace(format_args!("lost the stream from peer {peer:x}: {kind}"));
                 Ended::Lost(kind)
             }
             Some(Said::OtherCluster) => Ended::OtherCluster,
@@ -109,8 +106,8 @@ async fn stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify)
     }
 }
 
-/// Brings a peer its messages that does not call for them: it may know an address of this member where nobody is. etcd posts
-/// them then (its "pipeline"). Never ends.
+/// Pushes Raft messages to a peer that does not dial this member, for example because it has a stale address (etcd's
+/// "pipeline"). Never returns.
 async fn post(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) {
     if !server.peers().is_called_by(peer) && timeout(CALLS_WITHIN, calls.notified()).await.is_err()
     {
@@ -120,7 +117,7 @@ async fn post(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) {
                 && reply.said() == Some(Said::Streaming)
                 && let Some(letters) = server.peers().open_outbox(peer)
             {
-                // One that breaks is opened anew.
+                // The loop reopens a broken connection.
                 let _ = deliver(server, peer, stream, letters).await;
             }
             sleep(AGAIN).await;
@@ -129,7 +126,7 @@ async fn post(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) {
     std::future::pending().await
 }
 
-/// Takes a peer's messages until the stream breaks.
+/// Receives a peer's Raft messages until the stream fails, and returns the error kind.
 async fn receive(
     server: &Arc<Server>,
     peer: u64,
@@ -140,7 +137,7 @@ async fn receive(
     let version = reply.version.parse().unwrap_or(Version::new(0, 0, 0));
     server.act(|member, now| member.link_up(peer, version, now));
     server.peers().connected(peer, true);
-    server.process().trace(format_args!("hears {peer:x}"));
+    server.process().trace(format_args!("connected to peer {peer:x}"));
     let mut stream = BufReader::new(stream);
     loop {
         let body = tokio::select! {
@@ -162,15 +159,15 @@ async fn receive(
     }
 }
 
-/// A silent stream is held on to. But a peer that was started anew posts its messages on connections
-/// of its own until its stream is dialled (etcd's "pipeline"); here it is dialled when it calls.
+/// Completes when a silent stream should be redialled: on TCP keepalive timeout, or when the peer dials this member.
+/// The latter stands in for etcd's "pipeline", which a restarted peer uses until its stream is redialled.
 async fn given_up(calls: &Notify) {
     sleep(QUIET).await;
-    // Either of them ends it.
+    // Both the timeout and the notification end the wait.
     let _ = timeout(SILENCE - QUIET, calls.notified()).await;
 }
 
-/// Logs a refusal once, not each time.
+/// Logs why a stream ended, unless the reason is the same as last time.
 fn complain(process: &Process, peer: u64, ended: &Ended, last: &mut Option<Ended>) {
     if last.as_ref() == Some(ended) {
         return;
@@ -192,9 +189,8 @@ fn complain(process: &Process, peer: u64, ended: &Ended, last: &mut Option<Ended
     }
 }
 
-/// Asks a question at a URL, and waits for the answer for as long as the connection lives. Opening
-/// it is bounded by `dial`, as in etcd (`rafthttp.NewRoundTripper`): an address that nobody has any
-/// more swallows everything.
+/// Sends one request to `url` and waits for the reply without a timeout. As in etcd (`rafthttp.NewRoundTripper`), only
+/// connecting is bounded, by `dial`, because packets to an unassigned address are silently dropped.
 pub(crate) async fn ask_url(
     process: &Process,
     url: &Url,
@@ -208,7 +204,7 @@ pub(crate) async fn ask_url(
     read_message(&mut stream).await
 }
 
-/// Opens a connection with a question, and gives it with the answer.
+/// Connects to `url`, sends a request, and returns the open stream with the reply.
 pub(super) async fn open(
     process: &Process,
     url: &Url,

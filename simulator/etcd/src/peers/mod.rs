@@ -1,9 +1,10 @@
-//! The other members, as far as this one talks to them.
+//! The peer transport, which carries Raft messages between members.
 //!
-//! Owns: one stream from each peer (dialled by this member, carrying the peer's messages), and one
-//! outbox to each (filled by raft, emptied by the stream that the peer has dialled).
-//! Always holds: a peer counts as connected exactly while the stream from it is up; a message to a
-//! peer without a stream is lost, as raft expects of a network.
+//! A member dials each peer to receive that peer's messages. Its own messages go into a per-peer outbox, which is
+//! drained by the stream that the peer dialled.
+//!
+//! Invariants: a peer counts as connected exactly while the stream from it is up; messages to a peer without a stream
+//! are dropped.
 
 mod answer;
 mod copy;
@@ -24,19 +25,19 @@ pub(super) use answer::serve;
 pub(super) use copy::begin as begin_copy;
 pub(super) use dial::ask_url;
 
-/// Messages that may wait for a slow peer; the rest is dropped, as etcd does.
+/// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX: usize = 4096;
 
-/// The other members.
+/// A member's connections to its peers.
 pub(super) struct Peers {
     own: u64,
     cluster: u64,
     process: Arc<Process>,
-    /// Members that this one was told of, until the log tells: by the cluster that it joins, and by members who call
-    /// and joined while it was away. Their leader could send it nothing otherwise (etcd's `AddRemote`).
+    /// Peer URLs learned outside the Raft log: from the cluster being joined, or from peers that joined while this
+    /// member was down. Without them, such a peer could not replicate to this member as leader (etcd's `AddRemote`).
     told: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
-    /// The other cluster whose member was turned away last: said once, not ten times a second.
+    /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.
     turned_away: Mutex<Option<u64>>,
     dial_timeout: Duration,
 }
@@ -44,18 +45,17 @@ pub(super) struct Peers {
 struct Peer {
     urls: Vec<String>,
     outbox: Option<mpsc::Sender<Letter>>,
-    /// Proposals made before the peer has opened its stream. etcd posts them on a connection of
-    /// its own (its "pipeline"); here they wait for the stream, which is dialled all the while.
+    /// Proposals queued until the peer opens its stream. etcd sends these on a separate "pipeline" connection instead.
     early: Vec<Letter>,
-    /// Where it is dialled. Dropping it ends the dialling.
+    /// The peer URLs to dial. Dropping the sender stops the dial task.
     dialled: watch::Sender<Vec<Url>>,
-    /// Told when the peer opens a stream of its own.
+    /// Notified when the peer opens its stream to this member.
     calls: Arc<Notify>,
-    /// Whether there is a connection to it, once there was one.
+    /// Whether the peer is connected. `None` until the first connection.
     connected: Option<bool>,
 }
 
-/// A message on its way out.
+/// An encoded Raft message queued for a peer.
 struct Letter {
     body: Vec<u8>,
     is_snapshot: bool,
@@ -80,12 +80,12 @@ impl Peers {
         }
     }
 
-    /// Peers that are known.
+    /// Returns the number of known peers.
     pub(super) fn count(&self) -> usize {
         self.table.lock().len()
     }
 
-    /// Talks to the members there are now: new ones are dialled, those gone are not any more.
+    /// Syncs the peer table with the membership: starts dialling new members and stops dialling removed ones.
     pub(super) fn follow(&self, server: &Arc<Server>) {
         let wanted = server.look(|member| {
             let members = &member.state().members;
@@ -119,7 +119,7 @@ impl Peers {
         }
     }
 
-    /// Puts a message into its outbox; `false` when there is no stream to take it.
+    /// Queues a Raft message for its recipient. Returns `false` if the message was dropped.
     pub(super) fn send(&self, message: &Message) -> bool {
         let mut table = self.table.lock();
         let Some(peer) = table.get_mut(&message.to) else {
@@ -128,7 +128,7 @@ impl Peers {
         let kind = message.get_msg_type();
         let body = message
             .write_to_bytes()
-            .expect("a message without required fields can always be written");
+            .expect("encoding a Raft message should not fail: it has no required fields");
         let is_snapshot = kind == MessageType::MsgSnapshot;
         let letter = Letter { body, is_snapshot };
         match &peer.outbox {
@@ -141,7 +141,7 @@ impl Peers {
         }
     }
 
-    /// Asks a peer something on a connection of its own.
+    /// Sends one request to a peer on a new connection. Returns `None` if none of its URLs responds.
     pub(super) async fn ask(&self, peer: u64, ask: Ask) -> Option<Said> {
         let question = self.question(ask, peer);
         for url in self.urls_of(peer) {
@@ -152,26 +152,26 @@ impl Peers {
         None
     }
 
-    /// Where a peer is; nowhere when there is no such peer.
+    /// Returns a peer's URLs, or an empty list for an unknown peer.
     fn urls_of(&self, peer: u64) -> Vec<Url> {
         let table = self.table.lock();
         let urls = table.get(&peer).map_or(&[][..], |peer| &peer.urls);
         urls.iter().filter_map(|url| Url::parse(url).ok()).collect()
     }
 
-    /// A member calls that the log has not told of yet.
+    /// Registers a peer that connected before its addition appeared in this member's log.
     fn hear_of(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
         self.told.lock().insert(id, urls.to_vec());
         self.follow(server);
     }
 
-    /// A stream to a peer was opened: messages go there from now on. `None` for strangers.
+    /// Creates the outbox for a newly opened stream to `peer`. Returns `None` for an unknown peer.
     fn open_outbox(&self, peer: u64) -> Option<mpsc::Receiver<Letter>> {
         let mut table = self.table.lock();
         let (outbox, letters) = mpsc::channel(OUTBOX);
         let peer = table.get_mut(&peer)?;
         for letter in peer.early.drain(..) {
-            // The outbox is as large as what may wait for it.
+            // Cannot overflow: `early` has the same limit as the outbox.
             let _ = outbox.try_send(letter);
         }
         peer.outbox = Some(outbox);
@@ -180,14 +180,14 @@ impl Peers {
         Some(letters)
     }
 
-    /// Whether the peer takes its messages.
+    /// Whether a stream is open for sending messages to `peer`.
     fn is_called_by(&self, peer: u64) -> bool {
         let table = self.table.lock();
         let outbox = table.get(&peer).and_then(|peer| peer.outbox.as_ref());
         outbox.is_some_and(|outbox| !outbox.is_closed())
     }
 
-    /// Notes whether a peer can be dialled. One that never could has nothing to lose.
+    /// Records whether a peer is connected. A disconnect is ignored if the peer was never connected.
     fn connected(&self, peer: u64, is_it: bool) {
         let mut table = self.table.lock();
         let known = table.get_mut(&peer).map(|peer| &mut peer.connected);
@@ -196,13 +196,13 @@ impl Peers {
         }
     }
 
-    /// Each peer to which there is or was a connection, and whether there is one.
+    /// Returns the ID of each peer that has ever been connected, and whether it is connected now.
     pub(super) fn connections(&self) -> Vec<(u64, bool)> {
         let table = self.table.lock();
         table.iter().filter_map(|(id, peer)| Some((*id, peer.connected?))).collect()
     }
 
-    /// Notes a member of another cluster; whether that is news.
+    /// Records a rejected cluster ID. Returns `true` if it differs from the previous one.
     fn turn_away(&self, cluster: u64) -> bool {
         let mut last = self.turned_away.lock();
         last.replace(cluster) != Some(cluster)

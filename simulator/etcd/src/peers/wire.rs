@@ -1,8 +1,6 @@
-//! What members say to each other on the peer port.
+//! The peer protocol, which replaces etcd's peer HTTP endpoints. Each connection starts with one request and one reply.
 //!
-//! Owns: frames, the question that opens every connection, and its answer.
-//! Always holds: a frame is four bytes of length and a body; a frame without body only shows life.
-//! Deliberately does not know: etcd's own HTTP paths, which carry the same things.
+//! A frame is a four-byte length followed by a body. An empty frame is a keepalive.
 
 use std::io;
 
@@ -11,38 +9,38 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::failure::Failure;
 
-/// A body larger than this is no body of ours.
+/// Maximum size of a frame body. Larger frames are rejected as malformed.
 const MAX_BODY: u32 = 1 << 30;
 
-/// What a member asks of another when it has connected.
+/// The operation that a member requests when it connects to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ask {
-    /// Send me your messages on this connection from now on.
+    /// Asks the peer to stream its Raft messages on this connection.
     Stream,
-    /// Take my messages on this connection from now on.
+    /// Asks the peer to receive the sender's Raft messages on this connection.
     Post,
-    /// Who are the members?
+    /// Requests the member list.
     Members,
-    /// Which version are you?
+    /// Requests the peer's etcd version.
     Version,
-    /// Promote this learner.
+    /// Asks the leader to promote the learner with this ID.
     Promote(u64),
-    /// Renew this lease.
+    /// Asks the leader to renew the lease with this ID.
     RenewLease(i64),
-    /// How long does this lease live?
+    /// Requests the remaining TTL of the lease with this ID.
     LeaseLeft(i64),
-    /// Take a copy of my database, in parts, and say of each that it has arrived.
+    /// Asks the peer to receive a database snapshot and acknowledge each chunk.
     Copy,
-    /// What is your hash of all keys, compacted up to this revision?
+    /// Requests the KV hash for the compaction at this revision.
     Hash(i64),
-    /// What are your compact revision and your hash of all keys at this revision?
+    /// Requests the peer's compact revision and its KV hash at this revision.
     HashAtRevision(i64),
 }
 
-/// What it is answered.
+/// A peer's response to a [`RequestKind`].
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Said {
-    /// Messages follow.
+    /// The connection was accepted and stays open for streaming.
     Streaming,
     Members(Vec<PbMember>),
     Version,
@@ -52,36 +50,36 @@ pub(crate) enum Said {
     HashAtRevision(Option<(i64, u32)>),
     /// The request was understood and failed.
     Refused(Failure),
-    /// You belong to another cluster.
+    /// The requester has a different cluster ID.
     OtherCluster,
-    /// You were removed.
+    /// The requester was removed from the cluster.
     Gone,
-    /// You are no member that I know.
+    /// The requester is not a known member.
     Unknown,
-    /// I am not whom you look for.
+    /// The request was addressed to another member ID, or its kind is unknown.
     NotMe,
 }
 
-/// The opening of a connection.
+/// The encoded request that opens every peer connection.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Question {
     #[prost(uint32, tag = "1")]
     kind: u32,
     #[prost(sint64, tag = "2")]
     argument: i64,
-    /// The cluster of the asking member; 0 when it has none yet.
+    /// The sender's cluster ID, or 0 if it has not joined a cluster yet.
     #[prost(uint64, tag = "3")]
     pub(crate) cluster: u64,
     #[prost(uint64, tag = "4")]
     pub(crate) from: u64,
     #[prost(uint64, tag = "5")]
     pub(crate) to: u64,
-    /// Where the asking member is, for one that has not heard of it yet.
+    /// The sender's peer URLs, in case the recipient does not know the sender yet.
     #[prost(string, repeated, tag = "6")]
     pub(crate) urls: Vec<String>,
 }
 
-/// Its answer.
+/// The encoded reply to a [`PeerRequest`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Reply {
     #[prost(uint32, tag = "1")]
@@ -163,7 +161,7 @@ impl Reply {
             Said::Refused(Failure::MemberNotFound) => 11,
             Said::Refused(Failure::NotALearner) => 12,
             Said::Refused(Failure::LeaseNotFound) => 13,
-            // Everything else makes the asking member try again, so the reason does not matter.
+            // The requester retries on any other error, so the reason is not encoded.
             Said::Refused(_) => 14,
             Said::OtherCluster => 20,
             Said::Gone => 21,
@@ -204,12 +202,11 @@ impl Reply {
 
 /// Appends a frame to a buffer.
 pub(crate) fn put_frame(buffer: &mut Vec<u8>, body: &[u8]) {
-    let length = u32::try_from(body.len()).expect("states and messages are far below 4 GiB");
+    let length = u32::try_from(body.len()).expect("a frame body should be smaller than 4 GiB");
     buffer.extend_from_slice(&length.to_be_bytes());
     buffer.extend_from_slice(body);
 }
 
-/// Writes one frame.
 pub(crate) async fn write_frame(
     stream: &mut (impl AsyncWrite + Unpin),
     body: &[u8],
@@ -220,7 +217,7 @@ pub(crate) async fn write_frame(
     stream.flush().await
 }
 
-/// Reads one frame's body.
+/// Reads one frame and returns its body.
 pub(crate) async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).await?;
@@ -233,15 +230,15 @@ pub(crate) async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Res
     Ok(body)
 }
 
-/// Reads one message.
+/// Reads one frame and decodes it as a protobuf message.
 pub(crate) async fn read_message<M: prost::Message + Default>(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<M> {
     let body = read_frame(stream).await?;
-    M::decode(body.as_slice()).map_err(|_| malformed("not a message of this simulator"))
+    M::decode(body.as_slice()).map_err(|_| malformed("a frame that is not a valid peer message"))
 }
 
-/// Writes one message.
+/// Writes a protobuf message as one frame.
 pub(crate) async fn write_message(
     stream: &mut (impl AsyncWrite + Unpin),
     message: &impl prost::Message,

@@ -1,7 +1,6 @@
-//! The Auth service, and who it is that calls.
+//! The Auth gRPC service, and authentication of callers by token or client certificate.
 //!
-//! Owns: how a client says who he is: with a token, or with his certificate.
-//! Always holds: a certificate counts only where the member asks for one that its authorities have signed.
+//! Invariants: a certificate identifies a user only if the member verifies client certificates against a CA.
 
 use etcd_client::proto::{
     PbAuthDisableRequest, PbAuthDisableResponse, PbAuthEnableRequest, PbAuthEnableResponse,
@@ -25,17 +24,17 @@ use crate::{
     state::Applied,
 };
 
-/// Begin of the paths of this service.
+/// Path prefix of the Auth service's methods.
 pub(super) const AUTH: &str = "/etcdserverpb.Auth/";
 
-/// How a client says who he is, besides his certificate.
+/// The auth token from a request's metadata, if any.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Credentials {
     pub(super) token: Option<String>,
 }
 
 impl Api {
-    /// Who calls, as this member knows it now.
+    /// Identifies the caller by token or client certificate, using this member's current auth state.
     pub(super) fn asker(&self, who: &Credentials) -> Result<Asker, Failure> {
         self.server.look(|member| {
             let auth = &member.state().auth;
@@ -49,7 +48,7 @@ impl Api {
         })
     }
 
-    /// Has something replicated for whoever calls.
+    /// Replicates `op` through Raft on behalf of the caller.
     pub(super) async fn change(&self, who: &Credentials, op: Op) -> Result<Applied, Failure> {
         let asker = self.asker(who)?;
         let asks = self.server.look(|member| member.state().auth.enabled);
@@ -62,7 +61,7 @@ impl Api {
         self.on_auth(|auth| auth.check_root(&asker))
     }
 
-    /// Earlier releases tell everybody.
+    /// Checks that the caller is authenticated. Older etcd releases skip this check.
     pub(super) fn only_known(&self, who: &Credentials) -> Result<(), Failure> {
         if !self.server.look(|member| member.quirks().asks_who_looks) {
             return Ok(());
@@ -71,7 +70,7 @@ impl Api {
         self.on_auth(|auth| auth.check_known(&asker))
     }
 
-    /// A refusal as the Maintenance service of this release tells it.
+    /// Converts an auth error to the status that this etcd release's Maintenance service returns.
     pub(super) fn in_maintenance(&self, checked: Result<(), Failure>) -> Result<(), Status> {
         let translates =
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;
@@ -89,7 +88,7 @@ impl Api {
         Ok(self.server.look(|member| look(&member.state().auth))?)
     }
 
-    /// Counts a call and changes something. The answer says no more than that.
+    /// Handles an Auth call that changes state and responds with only a header.
     async fn changed<A, B>(
         &self,
         method: &'static str,
@@ -110,7 +109,7 @@ impl Api {
         unary(request, change).await
     }
 
-    /// Counts a call, and looks at what everybody has agreed on.
+    /// Handles a read-only Auth call: runs `look` on the auth state after a linearizable read.
     async fn look_at_access<T, U>(
         &self,
         method: &'static str,
@@ -125,7 +124,7 @@ impl Api {
     }
 }
 
-/// Whether etcd asks, and how often its users have changed. The client library does not name these messages.
+/// Request of the `AuthStatus` call. Defined here because `etcd-client` does not export it.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct AuthStatusRequest {}
 
@@ -139,7 +138,7 @@ struct AuthStatusResponse {
     revision: u64,
 }
 
-/// Hands one call to whoever answers it.
+/// Serves one unary gRPC call with the handler `answer`.
 async fn unary<A, B, F, T>(request: http::Request<Incoming>, answer: F) -> http::Response<Body>
 where
     A: Message + Default + 'static,
@@ -152,7 +151,7 @@ where
 }
 
 impl Api {
-    /// The Auth service.
+    /// Routes a request to its method of the Auth service.
     #[expect(clippy::too_many_lines, reason = "one arm for each call")]
     pub(super) async fn access(&self, request: http::Request<Incoming>) -> http::Response<Body> {
         let path = request.uri().path().to_owned();
@@ -261,7 +260,7 @@ impl Api {
         let (header, permissions) = self.look_at_access("RoleGet", &request, look).await?;
         let mut response = PbAuthRoleGetResponse { header, ..PbAuthRoleGetResponse::default() };
         for permission in permissions {
-            // The type has no public name.
+            // `etcd-client` does not export the permission type.
             response.perm.push(Default::default());
             if let Some(told) = response.perm.last_mut() {
                 (told.perm_type, told.key) = (permission.kind, permission.key);

@@ -1,7 +1,6 @@
-//! The Cluster service.
+//! The Cluster gRPC service. Turns member requests into membership changes, with checks in the same order as etcd.
 //!
-//! Owns: the translation of member requests into changes, and etcd's order of checks.
-//! Always holds: peer URLs are checked here, before anything else looks at them.
+//! Invariants: peer URLs are validated here, before any other use.
 
 use etcd_client::proto::{
     PbClusterService, PbMember, PbMemberAddRequest, PbMemberAddResponse, PbMemberListRequest,
@@ -91,10 +90,12 @@ impl PbClusterService for Api {
 }
 
 impl Api {
-    /// Notes a refusal in the trace: what an operator was refused explains what it does next.
+    /// Records a rejected membership change in the trace, where it helps explain the operator's next action.
     fn judged<T>(&self, what: &str, judgement: Result<T, Failure>) -> Result<T, Failure> {
         judgement.inspect_err(|failure| {
-            self.server.process().trace(format_args!("refuses to {what} a member: {failure}"));
+            self.server
+                .process()
+                .trace(format_args!("rejects a request to {what} a member: {failure}"));
         })
     }
 }

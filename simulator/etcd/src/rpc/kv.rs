@@ -1,6 +1,4 @@
-//! The KV service.
-//!
-//! Owns: which requests are reads, and the quota.
+//! The KV gRPC service, including enforcement of the storage quota.
 
 use etcd_client::proto::{
     PbAlarmRequest, PbCompactionRequest, PbCompactionResponse, PbDeleteRequest, PbDeleteResponse,
@@ -18,7 +16,7 @@ use crate::{
     store::{check_put, check_range, check_txn, txn_puts, txn_writes},
 };
 
-/// What a put takes besides key and value, in etcd's estimate.
+/// etcd's estimate of the bytes that a put needs in addition to its key and value.
 const PUT_OVERHEAD: usize = 256;
 
 #[tonic::async_trait]
@@ -122,7 +120,7 @@ impl PbKvService for Api {
 }
 
 impl Api {
-    /// Refuses what would not fit, and raises the alarm that makes the whole cluster refuse.
+    /// Rejects a write that would exceed the storage quota, and raises the cluster-wide NOSPACE alarm.
     pub(super) async fn within_quota(&self, bytes: usize) -> Result<(), Failure> {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let (fits, id, raised) = self.server.look(|member| {

@@ -1,6 +1,4 @@
-//! The Lease service.
-//!
-//! Owns: lease IDs that the server chooses, and the limits of TTLs.
+//! The Lease gRPC service. Generates lease IDs and enforces TTL limits.
 
 use etcd_client::proto::{
     PbLeaseGrantRequest, PbLeaseGrantResponse, PbLeaseKeepAliveRequest, PbLeaseKeepAliveResponse,
@@ -13,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{Answer, Answers, Api, OnLearner, access::Credentials, mismatch};
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
-/// Longest TTL in seconds.
+/// Maximum lease TTL in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
 
 #[tonic::async_trait]
@@ -84,7 +82,7 @@ impl PbLeaseService for Api {
         } else {
             Vec::new()
         };
-        // etcd says -1 for a lease that is not there.
+        // etcd reports a TTL of -1 for an unknown lease.
         let (ttl, granted_ttl) = left.unwrap_or((-1, 0));
         let header = self.header_with_revision();
         Ok(Response::new(PbLeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys }))
@@ -127,7 +125,7 @@ impl Api {
         })?;
         let ttl = match self.server.renew(id).await {
             Ok(seconds) => seconds,
-            // etcd tells of a lost lease with a TTL of 0, not with a status.
+            // etcd reports an expired lease with a TTL of 0 instead of an error.
             Err(Failure::LeaseNotFound) => 0,
             Err(failure) => return Err(failure.into()),
         };

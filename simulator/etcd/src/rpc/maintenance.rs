@@ -1,7 +1,6 @@
-//! The Maintenance service.
+//! The Maintenance gRPC service: status, alarms, defragmentation, hashes, snapshots, leader transfer and downgrade.
 //!
-//! Owns: Status, which answers whatever the state of the cluster, and the chores.
-//! Deliberately does not know: raft; it asks the member.
+//! `Status` responds even when the cluster has no quorum.
 
 use etcd_client::proto::{
     PbAlarmMember, PbAlarmRequest, PbAlarmResponse, PbDefragmentRequest, PbDefragmentResponse,
@@ -22,11 +21,11 @@ use crate::{
     version::Version,
 };
 
-/// What a request about a downgrade wants; 1 is to enable it.
+/// Value of `DowngradeRequest.action` that only validates the target version. 1 enables the downgrade and 2 cancels it.
 const VALIDATE: i32 = 0;
 const CANCEL: i32 = 2;
 
-/// Bytes of a snapshot in one message.
+/// Snapshot bytes sent per response message.
 const SNAPSHOT_PIECE: usize = 32 * 1024;
 
 #[tonic::async_trait]
@@ -91,7 +90,7 @@ impl PbMaintenanceService for Api {
             }
             Ok((revision, store.compacted(), store.hash(revision)))
         })?;
-        // Before the first compaction etcd says -1.
+        // etcd reports -1 before the first compaction.
         let compact_revision = if compacted > 0 { compacted } else { -1 };
         Ok(Response::new(PbHashKvResponse {
             header,
@@ -103,7 +102,7 @@ impl PbMaintenanceService for Api {
 
     type SnapshotStream = Answers<PbSnapshotResponse>;
 
-    /// The state as etcd's own file, with the checksum behind it that clients look for.
+    /// Streams the state in etcd's database file format, followed by the SHA-256 checksum that clients verify.
     async fn snapshot(&self, request: Request<PbSnapshotRequest>) -> Answer<Self::SnapshotStream> {
         let who = self.admit("Snapshot", OnLearner::Serves, &request)?;
         self.in_maintenance(self.only_root(&who))?;
@@ -217,7 +216,7 @@ fn status(member: &Member) -> PbStatusResponse {
     response
 }
 
-/// An alarm as Go prints it: fields that are 0 are left out.
+/// Formats an alarm like Go's protobuf text output, which omits zero fields.
 fn describe(alarm: &PbAlarmMember, (between, after): (&str, &str)) -> String {
     let kind = if alarm.alarm == NO_SPACE { "NOSPACE" } else { "CORRUPT" };
     match alarm.member_id {

@@ -1,9 +1,8 @@
-//! The gRPC services for clients.
+//! etcd's client gRPC services: routing, and the steps common to all calls (call counts, learner and `require-leader`
+//! checks, headers).
 //!
-//! Owns: routing, what every call has in common (counting, learners, `require-leader`, headers).
-//! Always holds: every answer has a header with the right cluster, member and term; a call that is
-//! not modelled is refused with "not modelled" and its name.
-//! Deliberately does not know: how requests are decided; it translates them.
+//! Invariants: every response header has the current cluster ID, member ID and term; unsupported calls fail with "not
+//! modelled".
 
 mod access;
 mod cluster;
@@ -27,14 +26,14 @@ use access::{AUTH, Credentials};
 use super::{failure::Failure, member::Member, server::Server};
 
 type Answer<T> = Result<tonic::Response<T>, Status>;
-/// A stream of answers.
+/// A stream of gRPC responses.
 type Answers<T> = Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
 
-/// The services.
+/// Implements etcd's gRPC services for one member.
 #[derive(Clone)]
 pub(super) struct Api {
     server: Arc<Server>,
-    /// The name in the certificate of whoever calls.
+    /// The common name in the caller's client certificate.
     client: Option<String>,
 }
 
@@ -50,12 +49,12 @@ impl Api {
         Self { server, client: None }
     }
 
-    /// The services for one client, who has this name in his certificate.
+    /// Sets the common name from the caller's client certificate.
     pub(super) fn of_client(self, client: Option<String>) -> Self {
         Self { client, ..self }
     }
 
-    /// Hands a request to its service.
+    /// Routes a request to its gRPC service.
     pub(super) async fn route(&self, request: Request<Incoming>) -> Response<Body> {
         let path = request.uri().path().to_owned();
         let service = path.split('/').nth(1).unwrap_or_default();
@@ -83,8 +82,8 @@ impl Api {
         }
     }
 
-    /// What happens before every call: it is counted, and refused on a learner, or without a
-    /// leader if the client asks for one. Tells how he says who he is.
+    /// Counts a call and returns its credentials. Rejects it if this member is a learner that cannot serve it, or if
+    /// the client requires a leader and there is none.
     fn admit<T>(
         &self,
         method: &'static str,
@@ -107,12 +106,12 @@ impl Api {
         Ok(Credentials { token: token.and_then(|it| Some(it.to_str().ok()?.to_owned())) })
     }
 
-    /// A header without a revision, as cluster and maintenance calls have it.
+    /// Returns a response header without a revision, as used by cluster and maintenance calls.
     fn header(&self) -> Option<PbResponseHeader> {
         self.server.look(|member| Some(header_of(member)))
     }
 
-    /// A header with the revision that the answer was applied at, or the store's if it was only read.
+    /// Returns a response header with the revision of the applied write, or the current revision for a read.
     fn header_applied(&self, applied: Option<PbResponseHeader>) -> Option<PbResponseHeader> {
         let Some(PbResponseHeader { revision, .. }) = applied else {
             return self.header_with_revision();
@@ -120,20 +119,20 @@ impl Api {
         self.server.look(|member| Some(PbResponseHeader { revision, ..header_of(member) }))
     }
 
-    /// A header with the store's revision.
+    /// Returns a response header with the current revision.
     fn header_with_revision(&self) -> Option<PbResponseHeader> {
         let revision = |member: &Member| member.state().store.revision();
         self.server.look(|m| Some(PbResponseHeader { revision: revision(m), ..header_of(m) }))
     }
 }
 
-/// Whether a client would rather be refused than hear nothing new.
+/// Whether the client set `require-leader`, so that the call fails while there is no leader.
 fn wants_leader<T>(request: &tonic::Request<T>) -> bool {
     let wanted = request.metadata().get("hasleader");
     wanted.is_some_and(|value| value == "true")
 }
 
-/// A request that is too large for gRPC itself, in the words of the library that etcd uses.
+/// Rewrites tonic's "message too large" error as the one that grpc-go returns. Other responses pass through.
 fn too_large(response: Response<Body>) -> Response<Body> {
     let status = Status::from_header_map(response.headers());
     let Some(status) = status.filter(|it| it.code() == Code::OutOfRange) else {
@@ -151,7 +150,7 @@ fn too_large(response: Response<Body>) -> Response<Body> {
     Status::resource_exhausted(message).into_http()
 }
 
-/// What gRPC takes beside the largest request.
+/// Bytes that gRPC accepts beyond etcd's maximum request size.
 const OVERHEAD: usize = 512 << 10;
 
 fn header_of(member: &Member) -> PbResponseHeader {
@@ -174,7 +173,9 @@ where
     }
 }
 
-/// An answer of another kind than the request's: only a bug makes one.
+/// Returns the internal error for an apply result that does not match its request, which indicates a simulator bug.
 fn mismatch() -> Status {
-    Status::internal("a command was answered with the result of another kind of command")
+    Status::internal(
+        "simulator bug: the result of an applied command does not match the request type",
+    )
 }

@@ -1,9 +1,7 @@
-//! The Watch service.
+//! The Watch gRPC service, which reads events from the store's history.
 //!
-//! Owns: the watchers of each stream, and which revision each has seen.
-//! Always holds: a watcher sees every matching event from its start on, once, in order, and all
-//! events of a revision in one answer.
-//! Deliberately does not know: how events come about; it reads them from the store's history.
+//! Invariants: a watcher receives every matching event from its start revision, once and in order; all events of a
+//! revision arrive in one response.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -20,14 +18,14 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{Answer, Answers, Api, OnLearner, access::Credentials, wants_leader};
 use crate::{failure::Failure, member::Member, server::Server, store::Span};
 
-/// Answers that may wait for a slow client.
+/// Maximum number of responses queued for a slow client.
 const BACKLOG: usize = 64;
-/// Filters that a watcher may ask for.
+/// Watch filter value that suppresses put events.
 const NO_PUT: i32 = 0;
 const NO_DELETE: i32 = 1;
-/// How often watchers that want it are told that nothing has happened (`--watch-progress-notify-interval`).
+/// Interval between progress notifications to idle watchers that request them (`--watch-progress-notify-interval`).
 const PROGRESS: Duration = Duration::from_secs(600);
-/// Election timeouts without a leader after which streams end.
+/// Number of election timeouts without a leader after which `require-leader` streams are closed.
 const WITHOUT_LEADER: u32 = 3;
 
 #[tonic::async_trait]
@@ -59,16 +57,16 @@ impl PbWatchService for Api {
     }
 }
 
-/// One client's stream of watchers.
+/// One client's Watch stream and the watchers created on it.
 struct Watching {
     api: Api,
     who: Credentials,
     answers: mpsc::Sender<Result<PbWatchResponse, Status>>,
     watchers: BTreeMap<i64, Watcher>,
     next_id: i64,
-    /// Whether the client goes elsewhere when there is no leader.
+    /// Whether the client set `require-leader`.
     wants_leader: bool,
-    /// Looks since there was one.
+    /// Consecutive leader checks that found no leader.
     without_leader: u32,
 }
 
@@ -77,11 +75,11 @@ struct Watcher {
     next_revision: i64,
     with_previous: bool,
     filters: Vec<i32>,
-    /// Whether it is told of the revision now and then, and whether it has heard nothing since the last time.
+    /// `Some` if progress notifications are enabled; `Some(true)` if no event was sent since the last interval.
     progress: Option<bool>,
 }
 
-/// The client has gone.
+/// Signals that the watch stream has ended.
 struct Gone;
 
 impl Watching {
@@ -165,7 +163,7 @@ impl Watching {
         }
     }
 
-    /// What makes no sense, in etcd's words.
+    /// Returns etcd's cancel reason if a watch create request is invalid.
     fn refused(&self, id: i64, span: &Span, from: i64) -> Option<String> {
         if id != 0 && self.watchers.contains_key(&id) {
             return Some("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
@@ -188,7 +186,8 @@ impl Watching {
         .await
     }
 
-    /// A stream outlives elections, and ends when none comes to an end (`monitorLeader` in etcd's `interceptor.go`).
+    /// Closes the stream if there has been no leader for several election timeouts (`monitorLeader` in etcd's
+    /// `interceptor.go`).
     async fn look_for_leader(&mut self) -> Result<(), Gone> {
         let has_leader = self.server().look(|member| member.leader() != 0);
         self.without_leader = if has_leader { 0 } else { self.without_leader + 1 };
@@ -199,7 +198,7 @@ impl Watching {
         Err(Gone)
     }
 
-    /// Watchers that have heard nothing hear how far the store is.
+    /// Sends a progress notification to each idle watcher that requested them.
     async fn report_progress(&mut self) -> Result<(), Gone> {
         let mut due = Vec::new();
         for (id, watcher) in &mut self.watchers {
@@ -236,7 +235,7 @@ impl Watching {
         Ok(())
     }
 
-    /// Sends a watcher what it has not seen yet.
+    /// Sends watcher `id` its pending events, or cancels it if they were compacted.
     async fn tell(&mut self, id: i64) -> Result<(), Gone> {
         let Some(watcher) = self.watchers.get_mut(&id) else {
             return Ok(());
@@ -276,7 +275,7 @@ impl Watching {
     }
 }
 
-/// A status as Go prints it.
+/// Formats a failure like a grpc-go status error.
 fn cancel_reason(failure: &Failure) -> String {
     format!("rpc error: code = {:?} desc = {failure}", failure.code())
 }

@@ -1,10 +1,7 @@
-//! What a member does to its database by itself, or when it is told to: compaction, the comparison with others, and
-//! defragmentation.
+//! Database maintenance: auto-compaction, the compact hash check and defragmentation.
 //!
-//! Owns: when history is compacted, whom the alarm CORRUPT is raised for, and who waits while a database is written
-//! anew.
-//! Always holds: only the leader compacts and compares, and both through the log.
-//! Deliberately does not know: what is in the database.
+//! Invariants: only the leader compacts and compares hashes; compactions and alarms go through the Raft log.
+//!
 //! Source: `v3compactor/periodic.go`, `v3compactor/revision.go` and `corrupt.go` in etcd.
 
 use std::{
@@ -29,13 +26,13 @@ use crate::{
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
-/// Between two looks at revisions, where they are counted.
+/// Interval between runs of revision-based auto-compaction.
 const COUNTED_EVERY: Duration = Duration::from_secs(300);
-/// Bytes in use that are written anew in a second.
+/// Defragmentation speed, in bytes of live data per second.
 const DEFRAGMENTED_PER_SECOND: f64 = 100e6;
 
 impl Server {
-    /// Starts what the configuration asks for.
+    /// Spawns the auto-compaction and corruption check tasks that the configuration enables.
     pub(super) fn keep_house(self: &Arc<Self>) {
         let (compaction, compares) = self.look(|member| {
             let config = member.config();
@@ -59,7 +56,8 @@ impl Server {
         }
     }
 
-    /// Revisions are noted ten times in each period; the oldest one is where history begins next.
+    /// Runs periodic auto-compaction: samples the revision ten times per `period` (at least every 6 minutes) and
+    /// compacts to the oldest sample.
     async fn compact_by_time(self: Arc<Self>, period: Duration) {
         let interval = period.min(HOUR);
         let pause = interval / 10;
@@ -100,9 +98,10 @@ impl Server {
         matches!(done, Ok(_) | Err(Failure::Compacted))
     }
 
-    /// After each compaction the leader asks every member for its hash. Whom it raises the alarm for where one differs
-    /// depends on the release: see [`Names`]. Not modelled: before 3.5.10 a leader that was started again during a
-    /// compaction has a wrong hash, and raises a false alarm (etcd issue 15919).
+    /// Runs the compact hash check: after each compaction, the leader compares all members' hashes. Which members a
+    /// mismatch is attributed to depends on the release: see [`CorruptionAttribution`].
+    ///
+    /// Not modelled: before 3.5.10, a leader restarted during a compaction raises a false alarm (etcd issue 15919).
     async fn compare_hashes(self: Arc<Self>) {
         let interval = self.look(|member| member.config().compact_hash_check_interval);
         let mut compared = 0;
@@ -116,7 +115,8 @@ impl Server {
         }
     }
 
-    /// Whether everybody has answered.
+    /// Compares the members' hashes at a compact revision and raises CORRUPT alarms on a mismatch. Returns whether all
+    /// peers responded.
     async fn compare_at(self: &Arc<Self>, revision: i64) -> bool {
         let (own, hash, others) = self.look(|member| {
             let others = member.state().members.ids();
@@ -136,14 +136,14 @@ impl Server {
             let names = self.look(|member| member.quirks().names_the_corrupt);
             for member_id in named(names, own, by_hash, size) {
                 let alarm = PbAlarmRequest { action: 1, member_id, alarm: CORRUPT };
-                // It is raised with the next comparison, if not now.
+                // If this fails, the next comparison raises the alarm.
                 let _ = self.replicate(Op::Alarm(alarm)).await;
             }
         }
         all_answered
     }
 
-    /// Gives back the space that compaction freed. It is done also when whoever asked has gone.
+    /// Defragments the database to reclaim the space freed by compaction. Continues even if the caller cancels.
     pub(crate) async fn defragment(self: &Arc<Self>) {
         let bytes = self.look(|member| member.state().store.bytes());
         #[expect(clippy::cast_precision_loss, reason = "sizes are far below 2^52")]
@@ -158,7 +158,7 @@ impl Server {
         self.database().await;
     }
 
-    /// Waits until the database can be read and written. Raft goes on meanwhile.
+    /// Waits until no defragmentation is blocking the database. Raft keeps running meanwhile.
     pub(crate) async fn database(&self) {
         if !*self.is_rewritten.borrow() {
             return;
@@ -169,7 +169,7 @@ impl Server {
     }
 }
 
-/// Whom the alarm is raised for, where members have these hashes.
+/// Returns the member IDs to raise CORRUPT alarms for, given the members grouped by hash. ID 0 means the whole cluster.
 fn named(names: Names, leader: u64, by_hash: BTreeMap<u32, Vec<u64>>, size: usize) -> Vec<u64> {
     let is_sound = |ids: &Vec<u64>| match names {
         Names::WhoDiffersFromTheLeader => ids.contains(&leader),

@@ -18,7 +18,7 @@ use crate::{
 };
 
 impl Server {
-    /// Runs the check at this interval whenever this member is the leader.
+    /// Runs the periodic corruption check every `interval` while this member is the leader.
     pub(super) async fn check_for_corruption(self: Arc<Self>, interval: Duration) {
         loop {
             sleep(interval).await;

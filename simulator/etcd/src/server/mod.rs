@@ -1,8 +1,7 @@
-//! A running member: the synchronous [`Member`] behind a lock, and the world around it.
+//! The async shell around the synchronous [`Member`] state machine: runs its timers, performs its effects and shuts it
+//! down.
 //!
-//! Owns: carrying out what the member wants, the tick, and the end of the process.
-//! Always holds: the lock is never held across an await, nor while effects are carried out.
-//! Deliberately does not know: gRPC, HTTP; those call [`Server::act`] and the requests below.
+//! Invariants: the member lock is never held across an await or while effects are performed.
 
 mod chores;
 mod corrupt_check;
@@ -33,14 +32,13 @@ use super::{
     state::NO_SPACE,
 };
 
-/// Between failing the requests in progress and the exit: time for the answers to leave.
+/// Delay between failing in-flight requests and exiting, so that the responses can be sent.
 const FAREWELL: Duration = Duration::from_millis(3);
-/// How long etcd waits for peers before it lets the first election come at its own pace, and how
-/// often it looks.
+/// Maximum time that etcd waits for active peers in order to fast-forward its first election.
 const PEERS_WITHIN: Duration = Duration::from_secs(5);
 const PEERS_LOOK: Duration = Duration::from_millis(50);
 
-/// A running member.
+/// A running etcd server: the [`Member`] state machine with its process, peers and timers.
 pub(super) struct Server {
     member: Mutex<Member>,
     process: Arc<Process>,
@@ -50,18 +48,18 @@ pub(super) struct Server {
     leader: watch::Sender<u64>,
     revision: watch::Sender<i64>,
     draining: watch::Sender<bool>,
-    /// Whether the database is being written anew.
+    /// Whether the database is being defragmented.
     is_rewritten: watch::Sender<bool>,
-    /// Whether clients are served.
+    /// Whether the server has started serving clients.
     serves: AtomicBool,
 }
 
-/// When the member must be woken, in the world's time.
+/// The times at which the member must next be woken, measured from the start of the simulation.
 #[derive(Clone, Copy, Debug, Default)]
 struct Timer {
     tick_at: Duration,
     sync_at: Option<Duration>,
-    /// What the timer task sleeps until.
+    /// The deadline that the timer task is currently sleeping until.
     armed_for: Option<Duration>,
 }
 
@@ -87,7 +85,7 @@ impl Server {
         })
     }
 
-    /// Starts what runs without being asked: ticks, streams to peers, the first election.
+    /// Spawns the background tasks: timers, peer streams, the first election and database maintenance.
     pub(super) fn start(self: &Arc<Self>) {
         self.peers.follow(self);
         self.process.spawn(Arc::clone(self).keep_time());
@@ -95,7 +93,7 @@ impl Server {
         self.keep_house();
     }
 
-    /// Notes that clients are served from now on.
+    /// Marks the server as serving clients.
     pub(super) fn begins_to_serve(self: &Arc<Self>) {
         self.serves.store(true, Ordering::Relaxed);
         self.process.shows(self);
@@ -109,23 +107,23 @@ impl Server {
         &self.peers
     }
 
-    /// Tells of every new revision.
+    /// Subscribes to changes of the store's revision.
     pub(super) fn revisions(&self) -> watch::Receiver<i64> {
         self.revision.subscribe()
     }
 
-    /// Waits until no new clients are wanted.
+    /// Waits until the server stops accepting new clients.
     pub(super) async fn drained(&self) {
         // The sender lives as long as this server.
         let _ = self.draining.subscribe().wait_for(|draining| *draining).await;
     }
 
-    /// Looks at the member.
+    /// Runs a closure with read-only access to the member.
     pub(super) fn look<T>(&self, look: impl FnOnce(&Member) -> T) -> T {
         look(&self.member.lock())
     }
 
-    /// Does something with the member, and carries out what follows from it.
+    /// Runs a closure with mutable access to the member and the current time, then performs the resulting effects.
     pub(super) fn act<T>(self: &Arc<Self>, act: impl FnOnce(&mut Member, Duration) -> T) -> T {
         let now = self.process.now();
         let (result, effects, wake) = {
@@ -141,7 +139,7 @@ impl Server {
         result
     }
 
-    /// Wakes the timer task if it would sleep too long; if it wakes too early it sleeps again.
+    /// Updates the deadlines, and wakes the timer task if the next one is earlier than the one it sleeps until.
     fn set_timer(&self, tick_at: Duration, sync_at: Option<Duration>) {
         let mut timer = self.timer.lock();
         timer.tick_at = tick_at;
@@ -172,7 +170,7 @@ impl Server {
         if effects.full {
             let (server, id) = (Arc::clone(self), self.look(Member::id));
             let alarm = PbAlarmRequest { action: 1, member_id: id, alarm: NO_SPACE };
-            // The next write asks again.
+            // If this fails, the next write raises the alarm again.
             self.process.spawn(async move { drop(server.replicate(Op::Alarm(alarm)).await) });
         }
         if let Some(end) = effects.end {
@@ -192,7 +190,7 @@ impl Server {
         }
     }
 
-    /// Ticks and syncs, for as long as the process lives.
+    /// Drives the member's ticks and disk sync completions until the process exits.
     async fn keep_time(self: Arc<Self>) {
         loop {
             let (next, now) = self.arm();
@@ -213,7 +211,7 @@ impl Server {
         }
     }
 
-    /// Notes what the timer task is about to sleep until.
+    /// Records the deadline that the timer task will sleep until. Returns it with the current time.
     fn arm(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
         let next = timer.next();
@@ -221,7 +219,7 @@ impl Server {
         (next, self.process.now())
     }
 
-    /// Whether a sync has ended; it is then taken note of.
+    /// Returns whether the pending disk sync has completed, and clears it if so.
     fn take_sync(&self, now: Duration) -> bool {
         let mut timer = self.timer.lock();
         let ended = timer.sync_at.is_some_and(|at| at <= now);
@@ -231,7 +229,8 @@ impl Server {
         ended
     }
 
-    /// etcd brings the first election forward: at once when alone, else when it sees peers.
+    /// Fast-forwards the first election as etcd does: immediately for a single member, otherwise once peers are
+    /// connected.
     async fn hurry_first_election(self: Arc<Self>) {
         let (wanted, size) = self.look(|member| {
             let known = member.state().members.ids().count().max(self.peers.count() + 1);
@@ -261,8 +260,8 @@ impl Server {
                 self.process.log(Level::Warn, advice, &[]);
                 self.process.trace(error);
                 if !self.serves.load(Ordering::Relaxed) && self.look(|member| member.coin(0)) {
-                    // Go takes either of two things that have happened: the server has stopped,
-                    // or a listener that waits for it to be ready has given up.
+                    // etcd's `select` picks at random between two ready events: the server has stopped, or a listener
+                    // has given up waiting for it to become ready.
                     let error = "server is stopping";
                     let fields = [("error", error)];
                     self.process.log(Level::Fatal, "listener failed", &fields);
@@ -290,7 +289,7 @@ impl Server {
         }
     }
 
-    /// Fails what is in progress, gives the answers time to leave, and exits.
+    /// Fails in-flight requests, waits for the responses to be sent, and exits with `code`.
     fn finish(self: &Arc<Self>, code: i32) {
         self.draining.send_replace(true);
         {
@@ -305,7 +304,7 @@ impl Server {
         });
     }
 
-    /// SIGTERM: no new clients, leadership handed over, exit.
+    /// Handles SIGTERM: stops accepting clients, transfers leadership and exits.
     pub(super) async fn shut_down(self: &Arc<Self>) {
         let process = &self.process;
         process.trace("SIGTERM");

@@ -1,8 +1,7 @@
-//! Requests that wait: for a leader, for consensus, for a read to be safe.
+//! Requests that wait for a leader, for consensus or for a read index, with etcd's timeouts and forwarding to the
+//! leader.
 //!
-//! Owns: etcd's own time limits, and forwarding to the leader what only the leader can do.
-//! Always holds: a request that etcd never gives up on, like a change of members, is not given up
-//! on here either; its client must.
+//! Invariants: a request without a server-side timeout in etcd, such as a membership change, has none here either.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,14 +18,14 @@ use crate::{
     state::Applied,
 };
 
-/// Pause before a request is forwarded to the leader again.
+/// Delay before forwarding a request to the leader again.
 const FORWARD_AGAIN: Duration = Duration::from_millis(50);
 
-/// What a request takes besides itself when it is replicated: its ID, and the lengths of both.
+/// Bytes that replication adds to a request: its ID and two length prefixes.
 const REPLICATED: usize = 17;
 
 impl Server {
-    /// What counts is the request as it is replicated, with an ID that names it.
+    /// Checks that a request, including its replication overhead, fits within `--max-request-bytes`.
     pub(crate) fn check_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
         let most = self.look(|member| member.config().max_request);
         if request.encoded_len() + REPLICATED > most {
@@ -36,12 +35,12 @@ impl Server {
         }
     }
 
-    /// Replicates a command and tells what applying it gave.
+    /// Replicates a command through Raft and returns the result of applying it.
     pub(crate) async fn replicate(self: &Arc<Self>, op: Op) -> Result<Applied, Failure> {
         self.replicate_for(None, op).await
     }
 
-    /// The same for somebody who may not be allowed to.
+    /// Replicates a command through Raft. If `asker` is set, that caller's permissions are checked when it is applied.
     pub(crate) async fn replicate_for(
         self: &Arc<Self>,
         asker: Option<Asker>,
@@ -49,8 +48,8 @@ impl Server {
     ) -> Result<Applied, Failure> {
         let deadline = self.deadline();
         let started = self.process.now();
-        // Before there is a leader etcd's raft does not take proposals at all, and what runs out
-        // then is the context; afterwards it is the wait for the result.
+        // Without a leader, etcd's Raft accepts no proposals, so a timeout is a context deadline error. After the
+        // proposal is accepted, it is a request timeout.
         let proposal = self.proposed(|member| member.propose_for(op.clone(), asker.clone()));
         let answer =
             timeout_at(deadline, proposal).await.map_err(|_| Failure::DeadlineExceeded)??;
@@ -65,13 +64,13 @@ impl Server {
         }
     }
 
-    /// Replicates a change of members, for as long as it takes.
+    /// Replicates a membership change, without a timeout.
     pub(crate) async fn reconfigure(self: &Arc<Self>, change: Change) -> Result<Applied, Failure> {
         let answer = self.proposed(|member| member.propose_change(&change)).await?;
         answer.await.unwrap_or(Err(Failure::Stopped))
     }
 
-    /// Proposes as soon as there is a leader.
+    /// Submits a proposal, first waiting for a leader if there is none.
     async fn proposed(
         self: &Arc<Self>,
         propose: impl Fn(&mut Member) -> Option<Answer<Applied>>,
@@ -91,13 +90,13 @@ impl Server {
         }
     }
 
-    /// Whether [`Self::read`] would come to a good end at once.
+    /// Whether [`Self::wait_for_read_index`] would succeed immediately.
     pub(crate) fn would_confirm_reads(&self) -> bool {
         let now = self.process.now();
         self.look(|member| member.would_confirm_reads(now))
     }
 
-    /// Waits until what this member has applied is no older than now.
+    /// Waits until this member has applied every write committed before the call, as a linearizable read requires.
     pub(crate) async fn read(self: &Arc<Self>) -> Result<(), Failure> {
         let answer = self.act(Member::read);
         match timeout_at(self.deadline(), answer).await {
@@ -108,7 +107,7 @@ impl Server {
         Ok(())
     }
 
-    /// Promotes a learner, through the leader if that is another member.
+    /// Promotes a learner, forwarding the request to the leader if necessary.
     pub(crate) async fn promote(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
         match self.promote_here(id).await {
             Err(Failure::NotLeader) => {}
@@ -131,13 +130,13 @@ impl Server {
         }
     }
 
-    /// Promotes a learner if this member leads.
+    /// Promotes a learner. Fails unless this member is the leader.
     pub(crate) async fn promote_here(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
         self.look(|member| member.may_promote(id))?;
         self.reconfigure(Change::Promote(id)).await
     }
 
-    /// Renews a lease, through the leader if that is another member; tells its seconds.
+    /// Renews a lease, forwarding the request to the leader if necessary. Returns the TTL in seconds.
     pub(crate) async fn renew(self: &Arc<Self>, id: i64) -> Result<i64, Failure> {
         match self.act(|member, now| member.renew_lease(id, now)) {
             Err(Failure::NotLeader) => {}
@@ -157,7 +156,7 @@ impl Server {
         }
     }
 
-    /// Remaining and granted seconds of a lease, from the leader.
+    /// Returns a lease's remaining and granted TTL in seconds, as reported by the leader.
     pub(crate) async fn lease_left(
         self: &Arc<Self>,
         id: i64,
@@ -176,7 +175,7 @@ impl Server {
         }
     }
 
-    /// Hands leadership over, for as long as it takes.
+    /// Transfers leadership to voter `to` and waits for the transfer, without a timeout.
     pub(crate) async fn move_leader(self: &Arc<Self>, to: u64) -> Result<(), Failure> {
         let (is_voter, interval) = self.look(|member| {
             let members = &member.state().members;
@@ -189,7 +188,7 @@ impl Server {
         self.act(|member, now| member.transfer_leadership(to, now));
         let mut leader = self.leader.subscribe();
         while self.look(Member::leader) != to {
-            // etcd only looks once per tick; a change is noticed at once here, as it mostly is there.
+            // etcd polls once per tick. Here a change is noticed immediately, which is close to etcd in practice.
             let _ = tokio::time::timeout(interval, leader.changed()).await;
         }
         Ok(())
@@ -203,7 +202,7 @@ impl Server {
         timeout_at(deadline, sleep(FORWARD_AGAIN)).await.map_err(|_| Failure::TimedOut)
     }
 
-    /// The leader, once there is one that is a member.
+    /// Waits until the leader is known and is in the member list, and returns its ID.
     async fn known_leader(&self, deadline: Instant) -> Result<u64, Failure> {
         let election = self.look(|member| member.config().election);
         loop {

@@ -1,8 +1,7 @@
-//! The multi-version key-value store.
+//! The MVCC key-value store: key versions, revisions, compaction and size accounting.
 //!
-//! Owns: versions of keys, revisions, compaction, and how much space the versions take.
-//! Always holds: a revision, once given out, means the same content for ever, until it is compacted;
-//! a transaction makes at most one revision.
+//! Invariants: the content at a revision never changes until it is compacted; a transaction creates at most one
+//! revision.
 
 mod range;
 mod rows;
@@ -22,11 +21,11 @@ pub(super) use txn::{
     check as check_txn, check_put, leases as txn_leases, puts as txn_puts, writes as txn_writes,
 };
 
-/// Bytes of an empty database, and of a version's place in it besides key and value.
+/// Size of an empty database in bytes.
 const EMPTY_BYTES: i64 = 20_480;
 const OVERHEAD_BYTES: usize = 64;
 
-/// A point in history: revision, and position in the transaction that made it.
+/// Position of a change in history: its revision and its index within that transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct At {
     revision: i64,
@@ -47,19 +46,19 @@ impl Version {
     }
 }
 
-/// The store of one member.
+/// One member's MVCC key-value store.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Store {
     revision: i64,
-    /// Up to which revision history is gone; -1 before the first compaction.
+    /// The compact revision, or -1 before the first compaction.
     compacted: i64,
     versions: BTreeMap<At, Version>,
     /// Each key's versions, oldest first.
     index: BTreeMap<Vec<u8>, Vec<At>>,
     bytes: i64,
-    /// How many of them are there without being kept.
+    /// The part of `bytes` that is synthetic: counted in the size, but not stored.
     made_up: i64,
-    /// Something that nobody reads is not what was written.
+    /// Whether the store is corrupt in a way that only changes its hash.
     is_damaged: bool,
 }
 
@@ -82,17 +81,17 @@ impl Store {
         self.is_damaged
     }
 
-    /// The same with or without damage.
+    /// Returns the store with its corruption flag set to `is_damaged`.
     pub(super) fn damaged(self, is_damaged: bool) -> Self {
         Self { is_damaged, ..self }
     }
 
-    /// Changes something that nobody reads.
+    /// Marks the store as corrupt, which changes its hash but no read results.
     pub(super) fn damage(&mut self) {
         self.is_damaged = true;
     }
 
-    /// Forgets what was made up.
+    /// Removes the synthetic bytes from the store's size.
     pub(super) fn shrink(&mut self) {
         self.bytes -= self.made_up;
         self.made_up = 0;
@@ -106,17 +105,17 @@ impl Store {
         self.compacted
     }
 
-    /// Bytes in use.
+    /// Returns the database size in use, including synthetic bytes.
     pub(super) fn bytes(&self) -> i64 {
         self.bytes
     }
 
-    /// Bytes in use that are not kept: nobody reads them.
+    /// Returns the number of bytes that count towards the size but are not stored.
     pub(super) fn made_up(&self) -> i64 {
         self.made_up
     }
 
-    /// Makes up what is missing to this many bytes in use.
+    /// Adds synthetic bytes until the size in use is at least `bytes`.
     pub(super) fn grow(&mut self, bytes: i64) {
         let missing = (bytes - self.bytes).max(0);
         self.made_up += missing;
@@ -129,7 +128,7 @@ impl Store {
         Writer { store: self, now }
     }
 
-    /// Forgets what only older revisions show.
+    /// Discards key versions that are only visible before `revision`.
     pub(super) fn compact(&mut self, revision: i64) -> Result<(), Failure> {
         if revision <= self.compacted {
             return Err(Failure::Compacted);
@@ -153,7 +152,7 @@ impl Store {
         Ok(())
     }
 
-    /// What changed in a span of keys from a revision on, with the versions before if wanted.
+    /// Returns the watch events for a key range from `revision` onwards, optionally with previous values.
     pub(super) fn events_since(
         &self,
         revision: i64,
@@ -171,18 +170,18 @@ impl Store {
             .collect()
     }
 
-    /// The live keys attached to a lease.
+    /// Returns the live keys attached to a lease.
     pub(super) fn attached_to(&self, lease: i64) -> Vec<Vec<u8>> {
         let live = self.index.values().filter_map(|history| self.latest(history, self.revision));
         live.filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
 
-    /// All versions in order of time, as a snapshot carries them.
+    /// Returns all key versions in revision order, as (index in transaction, is tombstone, key-value), for a snapshot.
     pub(super) fn dump(&self) -> impl Iterator<Item = (i64, bool, &PbKeyValue)> {
         self.versions.iter().map(|(at, version)| (at.position, version.deleted, &version.kv))
     }
 
-    /// The store that a snapshot describes.
+    /// Rebuilds a store from the contents of a snapshot.
     pub(super) fn load(
         revision: i64,
         compacted: i64,
@@ -203,7 +202,7 @@ impl Store {
         self.versions.insert(at, version);
     }
 
-    /// The live version of a key at a revision.
+    /// Returns a key's value at `revision`, or `None` if the key did not exist then.
     fn at(&self, key: &[u8], revision: i64) -> Option<&PbKeyValue> {
         self.latest(self.index.get(key)?, revision)
     }
@@ -219,7 +218,7 @@ impl Store {
     }
 }
 
-/// A transaction in progress; it sees its own writes.
+/// A write transaction in progress. It sees its own writes.
 pub(super) struct Writer<'a> {
     store: &'a mut Store,
     now: At,
@@ -234,7 +233,7 @@ impl Drop for Writer<'_> {
 }
 
 impl Writer<'_> {
-    /// The revision that a read in this transaction shows.
+    /// Returns the revision that reads in this transaction see.
     fn revision(&self) -> i64 {
         if self.now.position > 0 { self.now.revision } else { self.store.revision }
     }

@@ -1,7 +1,6 @@
-//! Reading a span of keys at a revision.
+//! Range requests: selecting, filtering, sorting and limiting keys at a revision.
 //!
-//! Owns: what a range request selects, filters, sorts and cuts.
-//! Always holds: `count` counts the whole span, whatever the limit.
+//! Invariants: `count` covers the whole key range, regardless of the limit.
 
 use std::ops::Bound;
 
@@ -9,7 +8,7 @@ use etcd_client::proto::{PbKeyValue, PbRangeRequest, PbRangeResponse};
 
 use super::{Failure, Store, Writer};
 
-/// A span of keys, as `key` and `range_end` say it.
+/// A key range, as given by a request's `key` and `range_end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     from: Vec<u8>,
@@ -40,7 +39,7 @@ impl Span {
     }
 }
 
-/// Refuses a range request that etcd would refuse before looking at any data.
+/// Validates a range request as etcd does before reading any data.
 pub(crate) fn check(request: &PbRangeRequest) -> Result<(), Failure> {
     if request.key.is_empty() {
         return Err(Failure::EmptyKey);
@@ -52,7 +51,7 @@ pub(crate) fn check(request: &PbRangeRequest) -> Result<(), Failure> {
 }
 
 impl Store {
-    /// Answers a range request.
+    /// Executes a range request.
     pub(crate) fn range(&self, request: &PbRangeRequest) -> Result<PbRangeResponse, Failure> {
         self.range_at(request, self.revision)
     }
@@ -88,7 +87,7 @@ impl Store {
         Ok(response)
     }
 
-    /// The live keys of a span at a revision, in order of key.
+    /// Returns the live keys in a range at `revision`, in key order.
     pub(super) fn select(&self, span: &Span, revision: i64) -> Vec<&PbKeyValue> {
         if span.is_empty() {
             return Vec::new();
@@ -128,7 +127,7 @@ fn sort(request: &PbRangeRequest, kvs: &mut [PbKeyValue]) {
         4 => a.value.cmp(&b.value),
         _ => a.key.cmp(&b.key),
     };
-    // Equals stay in the order of their keys either way.
+    // The sort is stable, so ties stay in key order in both directions.
     if order == 2 {
         kvs.sort_by(|a, b| ascending(b, a));
     } else {

@@ -1,7 +1,6 @@
-//! Versions of keys as they stand in etcd's database, and etcd's hash of them.
+//! Encodes key versions as rows of etcd's database, and computes `HashKV` over them.
 //!
-//! Owns: the form of a row, and which rows `HashKV` counts.
-//! Always holds: a version whose row has something in it that nobody reads differs in nothing but its hash.
+//! Invariants: corruption adds an unknown protobuf field to a row, which changes only its hash.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +10,11 @@ use prost::Message as _;
 
 use super::{At, Store, Version};
 
-/// A field that no message of etcd's has.
+/// An encoded protobuf field that etcd does not define. Appended to rows to simulate corruption.
 const DAMAGE: [u8; 2] = [0x78, 1];
 
 impl Store {
-    /// All versions in order of time.
+    /// Returns all key versions as database rows, in revision order.
     pub(crate) fn rows(&self) -> impl Iterator<Item = Row> {
         let versions = self.versions.iter();
         versions.map(|(at, version)| self.row(*at, version))
@@ -25,7 +24,7 @@ impl Store {
         let kv = &version.kv;
         let mut value = match version.deleted {
             true => PbKeyValue { key: kv.key.clone(), ..PbKeyValue::default() }.encode_to_vec(),
-            // Only what raises the revision of a restored cluster has no key.
+            // Only the placeholder row that bumps a restored cluster's revision has an empty key.
             false if kv.key.is_empty() => Vec::new(),
             false => kv.encode_to_vec(),
         };
@@ -36,8 +35,8 @@ impl Store {
         Row { key: key.write(), value: value.into() }
     }
 
-    /// etcd's hash of all versions up to a revision: below the compacted one of those that it still shows, if it shows
-    /// any key.
+    /// Computes etcd's `HashKV` up to `revision`. Versions at or below the compact revision count only if they are live
+    /// at `revision`, unless no key is live.
     pub(crate) fn hash(&self, revision: i64) -> u32 {
         let shown = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;
@@ -55,7 +54,7 @@ impl Store {
     }
 }
 
-/// What a row says, and whether there is something in it that nobody reads.
+/// Decodes a database row into its key-value, and whether it contains the extra bytes that simulate corruption.
 pub(crate) fn read_version(at: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
     let mut kv = PbKeyValue::decode(row.value.clone()).ok()?;
     let is_damaged = kv.encoded_len() != row.value.len();

@@ -1,7 +1,6 @@
-//! Transactions: compare, then one of two lists of operations.
+//! etcd transactions: evaluate the comparisons, then run the success or failure operations.
 //!
-//! Owns: comparisons, nesting, and what a transaction may contain.
-//! Always holds: a refused transaction changes nothing.
+//! Invariants: a rejected transaction changes nothing.
 
 use std::cmp::Ordering;
 
@@ -13,8 +12,8 @@ use etcd_client::proto::{
 
 use super::{Failure, Span, Store, Writer, range};
 
-/// Refuses a transaction that etcd would refuse before looking at any data. It may have `most`
-/// operations; what it has itself, those inside of it may not (`checkTxnRequest` in etcd's `key.go`).
+/// Validates a transaction as etcd does before reading any data. Nested transactions share the limit of `most`
+/// operations with their parent (`checkTxnRequest` in etcd's `key.go`).
 pub(crate) fn check(request: &PbTxnRequest, most: usize) -> Result<(), Failure> {
     let longest = request.success.len().max(request.failure.len()).max(request.compare.len());
     let Some(left) = most.checked_sub(longest) else {
@@ -58,7 +57,7 @@ fn check_branch(branch: &[PbTxnRequestOp], most: usize) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Refuses a put that etcd would refuse before looking at any data.
+/// Validates a put request as etcd does before reading any data.
 pub(crate) fn check_put(put: &PbPutRequest) -> Result<(), Failure> {
     if put.key.is_empty() {
         return Err(Failure::EmptyKey);
@@ -72,7 +71,7 @@ pub(crate) fn check_put(put: &PbPutRequest) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether the transaction could change anything.
+/// Whether either branch of the transaction contains a put or a delete.
 pub(crate) fn writes(request: &PbTxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|op| match &op.request {
         Some(Op::RequestRange(_)) | None => false,
@@ -81,7 +80,7 @@ pub(crate) fn writes(request: &PbTxnRequest) -> bool {
     })
 }
 
-/// Whether the transaction could put anything, and so take space.
+/// Whether either branch of the transaction contains a put, which needs space.
 pub(crate) fn puts(request: &PbTxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|op| match &op.request {
         Some(Op::RequestPut(_)) => true,
@@ -90,7 +89,7 @@ pub(crate) fn puts(request: &PbTxnRequest) -> bool {
     })
 }
 
-/// The leases that puts of the transaction name.
+/// Returns the lease IDs that the transaction's puts refer to.
 pub(crate) fn leases(request: &PbTxnRequest) -> Vec<i64> {
     let ops = request.success.iter().chain(&request.failure);
     ops.flat_map(|op| match &op.request {
@@ -102,7 +101,7 @@ pub(crate) fn leases(request: &PbTxnRequest) -> Vec<i64> {
 }
 
 impl Store {
-    /// Runs a transaction that writes nothing.
+    /// Runs a read-only transaction.
     pub(crate) fn read_txn(&self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
         // Nothing is written, so the copy shows the same revision as the original.
         self.clone().write().txn(request)
@@ -113,7 +112,7 @@ impl Writer<'_> {
     pub(crate) fn txn(&mut self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
         let succeeded = request.compare.iter().all(|compare| self.holds(compare));
         let branch = if succeeded { &request.success } else { &request.failure };
-        // Everything that can fail is looked at first: a transaction is all or nothing.
+        // Check everything that can fail first, so that the transaction is atomic.
         self.check_reads(branch)?;
         let responses = branch.iter().map(|op| self.perform(op)).collect::<Result<Vec<_>, _>>()?;
         Ok(PbTxnResponse { header: None, succeeded, responses })
@@ -167,7 +166,7 @@ impl Writer<'_> {
         let span = Span::new(&compare.key, &compare.range_end);
         let found = self.store.select(&span, self.now.revision);
         if found.is_empty() {
-            // An absent key compares as one of version, revisions and lease 0; never by value.
+            // A missing key has version, revisions and lease 0, and fails every value comparison.
             let absent = PbKeyValue::default();
             return compare.target != PbCompareTarget::Value as i32 && matches(compare, &absent);
         }

@@ -1,4 +1,4 @@
-//! Large databases: how long a member that joins is behind, and what interrupts a copy.
+//! Tests of snapshot transfers of large databases: how long a new member lags, and what interrupts a transfer.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::{
 
 const MIB: u64 = 1 << 20;
 
-/// A cluster of one with a database of 1000 MiB, and a learner that was just started.
+/// Starts a single-member cluster with a 1000 MiB database, then adds and starts a learner. Returns the learner's ID.
 async fn learner_of_a_large_cluster(world: &mut World) -> u64 {
     world.sim.set_bandwidth(50 * MIB);
     world.cluster(&["m0"]).await;
@@ -26,7 +26,7 @@ async fn learner_of_a_large_cluster(world: &mut World) -> u64 {
     id.expect("the new member")
 }
 
-/// Asks for the promotion until it is granted.
+/// Retries promoting the learner until it succeeds.
 async fn promote(world: &World, learner: u64) {
     let mut client = world.client("m0").await;
     loop {

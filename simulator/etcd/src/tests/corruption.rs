@@ -1,4 +1,4 @@
-//! Which member each hash check names when the leader's database is the corrupt one.
+//! Tests which member each hash check reports when the leader's database is corrupt.
 
 use std::time::Duration;
 

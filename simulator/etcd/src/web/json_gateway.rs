@@ -1,6 +1,6 @@
-//! etcd's gRPC gateway, as far as scripts in pods use it: the list of members.
+//! etcd's gRPC JSON gateway. Only the member list is modelled, because scripts in pods use it.
 //!
-//! Always holds: as in protobuf's JSON, numbers of 64 bits are text, and what is empty or false is left out.
+//! As in protobuf's JSON mapping, 64-bit integers are strings, and empty or false fields are omitted.
 
 use http::StatusCode;
 use serde_json::{Value, json};

@@ -1,13 +1,12 @@
-//! The page that Prometheus reads.
+//! The Prometheus `/metrics` endpoint: a subset of etcd's metrics, formatted as etcd formats them.
 //!
-//! Owns: the gauges that are modelled, with the values and the numerals of a real member.
-//! Always holds: it is answered at any time, also by a member that finds no quorum.
+//! It responds even when the member has no quorum.
 
 use std::{fmt::Write as _, sync::Arc};
 
 use crate::{member::Member, server::Server};
 
-/// The whole page.
+/// Renders all modelled metrics in the Prometheus text format.
 pub(super) fn metrics(server: &Arc<Server>) -> String {
     let mut text = String::new();
     for (name, value) in server.look(gauges) {
@@ -47,7 +46,7 @@ fn gauges(member: &Member) -> [(&'static str, i64); 9] {
     ]
 }
 
-/// A number as Go prints it for Prometheus: from a million on with an exponent.
+/// Formats a number like Go's Prometheus client, which uses exponent notation from one million upwards.
 fn numeral(value: i64) -> String {
     if value.unsigned_abs() < 1_000_000 {
         return value.to_string();

@@ -1,8 +1,7 @@
-//! The ports for clients and for metrics.
+//! Serves the client and metrics ports: accepts connections, detects the protocol, and dispatches to [`super::rpc`] or
+//! [`pages`].
 //!
-//! Owns: accepting connections, telling TLS, gRPC and plain HTTP apart, and the connections' tasks.
-//! Always holds: a client port speaks gRPC and plain HTTP, a metrics port only the latter.
-//! Deliberately does not know: what is asked; see [`super::rpc`] and [`pages`].
+//! Invariants: a client port serves gRPC and HTTP/1; a metrics port serves only HTTP/1.
 
 mod json_gateway;
 mod metrics;
@@ -26,7 +25,7 @@ use sniff::{Protocol, sniff};
 
 pub(super) use pages::status_at_once;
 
-/// Serves a metrics port for as long as the process lives.
+/// Serves a metrics port until the process exits.
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {
         let answering = plain(Arc::clone(&server), stream, Port::Metrics);
@@ -34,7 +33,7 @@ pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Lis
     }
 }
 
-/// Serves a client port until the process wants no new clients.
+/// Serves a client port until the server starts draining.
 pub(super) async fn serve_clients(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     let api = Api::new(Arc::clone(&server));
     let accepting = async {
@@ -50,7 +49,7 @@ pub(super) async fn serve_clients(server: Arc<Server>, mut listener: Box<dyn Lis
 }
 
 async fn either(api: Api, server: Arc<Server>, stream: Stream) {
-    // Whoever dialled may have gone without a word.
+    // The client may have disconnected without sending anything.
     let Ok((protocol, stream)) = sniff(stream).await else {
         return;
     };
@@ -72,12 +71,12 @@ async fn either(api: Api, server: Arc<Server>, stream: Stream) {
         },
         Protocol::Grpc if serves(false) => grpc(api, server, stream).await,
         Protocol::Http if serves(false) => plain(server, stream, Port::Clients).await,
-        // The wrong one for this port.
+        // The client used TLS on a plaintext port, or the reverse.
         _ => {}
     }
 }
 
-/// Greets a client, and tells what it speaks and which name its certificate has.
+/// Performs the TLS handshake. Returns the inner protocol, the stream and the client certificate's common name.
 async fn greet(server: &Server, stream: Stream) -> io::Result<(Protocol, Stream, Option<String>)> {
     let tls = server.look(|member| member.config().tls.clone());
     let (stream, name) = tls::accept(server.process(), tls.as_ref(), stream).await?;
@@ -93,7 +92,7 @@ async fn grpc(api: Api, server: Arc<Server>, stream: Stream) {
     let executor = Tasks(Arc::clone(server.process()));
     let connection =
         conn::http2::Builder::new(executor).serve_connection(TokioIo::new(stream), service);
-    // A connection that breaks concerns only whoever dialled it.
+    // The client handles a broken connection.
     let _ = connection.await;
 }
 
@@ -103,11 +102,11 @@ async fn plain(server: Arc<Server>, stream: Stream, port: Port) {
         async move { Ok::<_, Infallible>(pages::answer(&server, &request, port).await) }
     });
     let connection = conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
-    // A connection that breaks concerns only whoever dialled it.
+    // The client handles a broken connection.
     let _ = connection.await;
 }
 
-/// Runs the requests of a connection as tasks of the process.
+/// A hyper executor that spawns tasks on the member's process.
 #[derive(Clone)]
 struct Tasks(Arc<Process>);
 

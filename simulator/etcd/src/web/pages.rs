@@ -1,9 +1,7 @@
-//! The pages that probes and people read: health and version.
+//! etcd's HTTP endpoints: `/health`, `/livez`, `/readyz` and `/version`, plus routing to metrics and the JSON gateway.
 //!
-//! Owns: their answers, state by state and version by version.
-//! Always holds: `/health` and `/readyz` read through consensus unless asked not to, so without
-//! quorum they answer late; `/livez` never does.
-//! Deliberately does not know: connections, and what the metrics are.
+//! Invariants: `/health` and `/readyz` do a linearizable read unless the query disables it, so they are slow without
+//! quorum; `/livez` never does one.
 
 use std::{fmt::Write as _, sync::Arc};
 
@@ -15,7 +13,7 @@ use crate::{failure::Failure, member::Member, server::Server, state::NO_SPACE};
 
 type Page = Response<String>;
 
-/// Which port is asked.
+/// The kind of port that a request arrived on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Port {
     Clients,
@@ -26,7 +24,7 @@ pub(super) async fn answer<B>(server: &Arc<Server>, request: &Request<B>, port: 
     answer_with(server, request, port, Read::Asked).await
 }
 
-/// The answer, with a read through consensus done in this way if it takes one.
+/// Routes an HTTP request. `read` selects how a linearizable read is done, if the endpoint needs one.
 async fn answer_with<B>(
     server: &Arc<Server>,
     request: &Request<B>,
@@ -46,7 +44,7 @@ async fn answer_with<B>(
     let quirks = server.look(Member::quirks);
     let path = request.uri().path();
     if ["/health", "/livez", "/readyz"].contains(&path) {
-        // Each of them reads something.
+        // Each of these probes reads the database, so defragmentation blocks it.
         server.database().await;
     }
     match path {
@@ -59,8 +57,8 @@ async fn answer_with<B>(
     }
 }
 
-/// The status of what a GET on the metrics port would be answered at once. `None` where a read through consensus may
-/// not be confirmed at once: then only asking can tell.
+/// Returns the HTTP status that a GET on the metrics port would get now, without sending one. Returns `None` if the
+/// response might have to wait, for example for a linearizable read.
 pub(crate) fn status_at_once(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
     if !server.would_confirm_reads() {
         return None;
@@ -70,12 +68,12 @@ pub(crate) fn status_at_once(server: &Arc<Server>, path: &str) -> Option<StatusC
     page.now_or_never().map(|page| page.status())
 }
 
-/// How a read through consensus is done.
+/// How a health check performs its linearizable read.
 #[derive(Clone, Copy)]
 enum Read {
-    /// By asking the leader.
+    /// Send a ReadIndex request to the leader.
     Asked,
-    /// Not at all: it would be confirmed at once.
+    /// Skip the read, because it is known to succeed immediately.
     Granted,
 }
 
@@ -88,7 +86,7 @@ impl Read {
     }
 }
 
-/// The query of a URL.
+/// The query string of a URL.
 struct Query<'a>(&'a str);
 
 impl Query<'_> {
@@ -125,7 +123,7 @@ async fn unhealthy(server: &Arc<Server>, query: &Query<'_>, read: Read) -> Optio
             return Some(format!("ALARM {name}"));
         }
     }
-    // A probe that stands for `etcdctl endpoint health`, whose read no learner serves.
+    // The `etcdctl` parameter emulates `etcdctl endpoint health`, whose read a learner rejects.
     if query.names("etcdctl") && server.look(Member::is_learner) {
         return Some("rpc not supported for learner".to_owned());
     }

@@ -1,6 +1,4 @@
-//! Telling TLS, gRPC and plain HTTP apart by a connection's first bytes.
-//!
-//! Owns: the peek, and a stream that gives the peeked bytes back first.
+//! Detects TLS, gRPC or HTTP/1 from the first bytes of a connection, without consuming them.
 
 use std::{
     io,
@@ -11,13 +9,13 @@ use std::{
 use simulator_net::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
-/// How HTTP/2 begins; no HTTP/1 method does.
+/// The start of the HTTP/2 connection preface. No HTTP/1 method starts this way.
 const PREFACE: [u8; 3] = *b"PRI";
 
-/// How a record with a greeting begins (RFC 8446, 5.1).
+/// The first byte of a TLS handshake record (RFC 8446, 5.1).
 const HANDSHAKE: u8 = 0x16;
 
-/// What a connection speaks.
+/// The protocol detected on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
     Grpc,
@@ -37,7 +35,7 @@ pub(super) async fn sniff(mut stream: Stream) -> io::Result<(Protocol, Stream)> 
 }
 
 struct Peeked {
-    /// What was read already, as far as it was not given back.
+    /// Peeked bytes that have not yet been returned to the reader.
     head: Vec<u8>,
     stream: Stream,
 }

@@ -1,9 +1,6 @@
-//! Admission by rules that administrators make: LimitRanges, ResourceQuotas, PriorityClasses, and what they install.
+//! Admission control: LimitRanges, ResourceQuotas, PriorityClasses, and third-party webhooks and policies.
 //!
-//! Owns: which rule is asked when.
-//! Always holds: what rules add is there before an object is checked; what they forbid is told after
-//! everything that is wrong with the object itself.
-//! Deliberately does not know: who counts what is used; see the quota controller.
+//! Invariants: mutating admission runs before an object is validated, and validating admission after it.
 
 pub(super) mod installed;
 pub(super) mod limits;
@@ -18,7 +15,7 @@ use super::{ApiError, ApiServer, Resource, storage::write::Writer};
 pub(crate) use usage::used_in;
 
 impl ApiServer {
-    /// Refuses what the rules of a namespace do not allow, and counts what they do.
+    /// Runs validating admission (LimitRanges, policies and quotas) and charges the object to its namespace's quotas.
     pub(super) fn admit_by_rules(
         &mut self,
         writer: &Writer,
@@ -29,7 +26,7 @@ impl ApiServer {
         if !r.namespaced {
             return Ok(());
         }
-        // LimitRanger lets objects alone that are marked for deletion: their finalizers have to come off.
+        // LimitRanger skips terminating objects, so that their finalizers can be removed.
         if live.is_none_or(|live| live["metadata"]["deletionTimestamp"].is_null()) {
             self.check_limits(r, object)?;
         }

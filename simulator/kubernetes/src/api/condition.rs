@@ -1,27 +1,24 @@
-//! Conditions in the status of an object.
-//!
-//! Owns: finding one, and putting one there.
-//! Always holds: the time of its last transition stays when its status does.
+//! Helpers for reading and setting an object's `status.conditions`.
 
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::metadata;
 
-/// The condition of this type.
+/// Returns the object's status condition of type `kind`.
 #[must_use]
 pub fn find<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     let mut conditions = object["status"]["conditions"].as_array()?.iter();
     conditions.find(|entry| entry["type"] == kind)
 }
 
-/// Whether an object says so of itself.
+/// Whether the object's condition of type `kind` has status `True`.
 #[must_use]
 pub fn is_true(object: &Value, kind: &str) -> bool {
     find(object, kind).is_some_and(|entry| entry["status"] == "True")
 }
 
-/// Puts a condition into a list. The time of its last transition stays when its status does.
+/// Inserts or replaces a condition. Keeps its `lastTransitionTime` if the status is unchanged.
 pub fn set(conditions: &mut Vec<Value>, mut condition: Value, now: Timestamp) {
     let known = conditions.iter_mut().find(|entry| entry["type"] == condition["type"]);
     let since = known

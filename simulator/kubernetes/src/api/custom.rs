@@ -1,8 +1,6 @@
-//! Custom resources, as their definitions describe them.
+//! Custom resource types, parsed from CRDs: versions, schemas, subresources and printer columns.
 //!
-//! Owns: what a CustomResourceDefinition says about versions, subresources and columns.
-//! Always holds: the storage of a kind is named like its definition (`plural.group`).
-//! Deliberately does not know: how a definition is stored; it is an object like any other.
+//! Invariants: a custom kind's storage key is its CRD's name (`plural.group`).
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -11,10 +9,10 @@ use serde_json::Value;
 use super::{Resource, jsonpath::Path, kinds::Kind, names::version_priority};
 use crate::schema::{SchemaError, StructuralSchema, TypeSchema};
 
-/// One custom kind in all its served versions.
+/// A custom resource kind with all its served versions.
 pub(crate) struct CustomKind {
     pub(crate) versions: Vec<CustomVersion>,
-    /// Whether objects may be stored that another definition has shaped.
+    /// Whether the CRD has changed, so stored objects may follow an older schema.
     pub(crate) changed: bool,
     definition: Arc<Value>,
 }
@@ -23,21 +21,21 @@ pub(crate) struct CustomKind {
 pub(crate) struct CustomVersion {
     pub(crate) resource: Arc<Resource>,
     pub(crate) is_storage: bool,
-    /// The OpenAPI schema as it is in the definition.
+    /// The version's OpenAPI schema, as written in the CRD.
     pub(crate) openapi: Value,
-    /// Defaults, pruning and validation.
+    /// The structural schema used for defaulting, pruning and validation.
     pub(crate) schema: StructuralSchema,
-    /// Which lists and maps are merged and owned part by part.
+    /// The merge structure of lists and maps, for server-side apply.
     pub(crate) shape: TypeSchema,
     pub(crate) columns: Vec<Column>,
     pub(crate) scale: Option<ScalePaths>,
     /// Paths for field selectors, without the leading dot.
     pub(crate) selectable: Vec<String>,
-    /// What whoever still asks for this version is told.
+    /// The deprecation warning sent to clients that use this version.
     pub(crate) deprecation: Option<String>,
 }
 
-/// One printed column.
+/// One of a CRD's `additionalPrinterColumns`.
 #[derive(Clone, Debug)]
 pub(crate) struct Column {
     pub(crate) name: String,
@@ -48,7 +46,7 @@ pub(crate) struct Column {
     pub(crate) path: Path,
 }
 
-/// Where a custom kind keeps what `scale` reads and writes.
+/// The field paths that back a custom kind's `scale` subresource.
 #[derive(Clone, Debug)]
 pub(crate) struct ScalePaths {
     pub(crate) spec: String,
@@ -57,7 +55,7 @@ pub(crate) struct ScalePaths {
 }
 
 impl CustomKind {
-    /// Reads a definition; `changed` when the kind had another one before.
+    /// Parses a CRD. Set `changed` if it replaces an earlier CRD for the same kind.
     pub(crate) fn from_definition(
         definition: &Arc<Value>,
         changed: bool,
@@ -69,14 +67,14 @@ impl CustomKind {
         Ok(Self { versions: versions?, changed, definition: Arc::clone(definition) })
     }
 
-    /// Whether a definition says the same about the kind as the one that it is served by.
+    /// Whether `definition` has the same spec and accepted names as the CRD currently served.
     pub(crate) fn is_described_by(&self, definition: &Value) -> bool {
         let names = |definition: &Value| definition["status"]["acceptedNames"].clone();
         self.definition["spec"] == definition["spec"]
             && names(&self.definition) == names(definition)
     }
 
-    /// An object as the definition of today has it: with all defaults, and without what it does not know.
+    /// Returns a stored object pruned and defaulted according to the current CRD schema.
     pub(crate) fn in_shape(&self, r: &Resource, stored: Arc<Value>) -> Arc<Value> {
         let versions = self.versions.iter();
         let Some(version) = versions.into_iter().find(|it| it.resource.version == r.version) else {
@@ -119,8 +117,8 @@ impl CustomVersion {
     }
 }
 
-/// The definition's own words, or the newest version that is not old as well (`defaultDeprecationWarning` in
-/// `customresource_handler.go`).
+/// Returns the CRD's `deprecationWarning`, or a default that suggests the newest non-deprecated version
+/// (`defaultDeprecationWarning` in `customresource_handler.go`).
 fn deprecation(definition: &Value, version: &Value) -> String {
     if let Some(own) = version["deprecationWarning"].as_str() {
         return own.to_owned();

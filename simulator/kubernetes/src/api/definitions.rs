@@ -1,9 +1,6 @@
-//! Custom kinds, as stored CustomResourceDefinitions describe them.
+//! Serves the custom kinds that stored CRDs define, and validates their objects. `kinds` validates the CRDs themselves.
 //!
-//! Owns: from when on a kind is served, and what is checked of its objects.
-//! Always holds: a kind is served once its names are accepted, and for as long as its definition is
-//! stored.
-//! Deliberately does not know: what makes a definition valid; see `kinds`.
+//! Invariants: a kind is served from when its names are accepted until its CRD is removed.
 
 pub(super) mod agenda;
 mod conditions;
@@ -21,10 +18,10 @@ use super::{
 };
 use crate::object::Meta;
 
-/// For so long after a kind was established, a server lets others wait who make an object of it.
+/// Create requests that arrive within this time after a CRD is established are delayed by the same time.
 const FRESH: SignedDuration = SignedDuration::from_secs(2);
 
-/// Marks a definition whose deletion begins, and holds it until its objects are gone.
+/// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
 pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
     conditions::set(definition, "Terminating", conditions::PENDING, now);
     let mut held: Vec<Value> = definition.finalizers().into_iter().map(Value::from).collect();
@@ -33,7 +30,7 @@ pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
 }
 
 impl ApiServer {
-    /// Serves the kind of a definition that has just been stored, once its names are accepted.
+    /// Serves a newly stored CRD's kind if its names are accepted, and queues the CRD for reconciliation.
     pub(super) fn register(&mut self, now: Timestamp, definition: &Arc<Value>) {
         if condition::is_true(definition, "NamesAccepted")
             || condition::is_true(definition, "Established")
@@ -43,7 +40,7 @@ impl ApiServer {
         self.agenda.add(now, definition.name());
     }
 
-    /// Until when a new object of a kind has to wait because the kind is new itself.
+    /// Returns the time until which a create request is delayed, if its CRD was only just established.
     pub(super) fn waits_for_kind(&self, arrived: Timestamp, r: &Resource) -> Option<Timestamp> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id)?;
         let established =
@@ -52,7 +49,7 @@ impl ApiServer {
         (arrived < established + FRESH).then_some(arrived + FRESH)
     }
 
-    /// Refuses new objects of a kind that is to go.
+    /// Rejects creating an object whose CRD is terminating.
     pub(super) fn check_kind(&self, r: &Resource, name: &str) -> Result<(), ApiError> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
         if definition.is_some_and(|definition| condition::is_true(definition, "Terminating")) {
@@ -62,7 +59,7 @@ impl ApiServer {
         Ok(())
     }
 
-    /// What is wrong with a custom object.
+    /// Returns the validation errors of a custom resource.
     pub(super) fn validate_custom(
         &self,
         r: &Resource,
@@ -98,7 +95,7 @@ impl ApiServer {
             }
         });
         if let Some(cause) = replicas {
-            // A real server tells this before it says that rules were not checked.
+            // A real server lists this error before the note that validation rules were not checked.
             let last = causes.iter().position(|cause| cause.field == "<nil>");
             causes.insert(last.unwrap_or(causes.len()), cause);
         }

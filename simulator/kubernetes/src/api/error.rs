@@ -1,7 +1,4 @@
-//! Refusals: what the server answers when it does not do what was asked.
-//!
-//! Owns: the reasons, their HTTP codes, their wording, and the `Status` object around them.
-//! Always holds: code, reason and wording are those of a real API server.
+//! API errors and their `Status` objects. Codes, reasons and messages match a real API server.
 
 use std::fmt::Display;
 
@@ -9,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::resource::Resource;
 
-/// A refused request. Its text is the message of the `Status` object.
+/// An API server error. It displays as the `message` of its `Status` object.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
@@ -17,36 +14,36 @@ pub struct ApiError {
     pub code: u16,
     /// Machine-readable reason, for example `NotFound`; empty when the real server gives none.
     pub reason: &'static str,
-    /// For people.
+    /// Human-readable description of the error.
     pub message: String,
     details: Option<Box<Value>>,
-    /// What the writer should know besides.
+    /// Warnings to send to the client along with the error.
     pub(super) warnings: Vec<String>,
 }
 
-/// One field that is not acceptable.
+/// A validation error for one field, like Kubernetes' `StatusCause`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
-    /// For example `FieldValueInvalid`.
+    /// Machine-readable reason, for example `FieldValueInvalid`.
     pub reason: &'static str,
-    /// Path of the field.
+    /// Path of the invalid field.
     pub field: String,
-    /// What is wrong with it, without the path.
+    /// Description of the error, without the field path.
     pub message: String,
 }
 
 impl Cause {
-    /// A field that must be there.
+    /// Creates a cause for a required field that is missing.
     pub fn required(field: impl Into<String>, detail: impl Display) -> Self {
         Self::new("FieldValueRequired", field, with_detail("Required value", detail))
     }
 
-    /// A field whose value is not acceptable.
+    /// Creates a cause for a field with an invalid value.
     pub fn invalid(field: impl Into<String>, value: impl Display, detail: impl Display) -> Self {
         Self::new("FieldValueInvalid", field, format!("Invalid value: {value}: {detail}"))
     }
 
-    /// A field whose value is none of the known ones.
+    /// Creates a cause for a value that is not among the supported ones.
     pub fn unsupported(field: impl Into<String>, value: &str, supported: &[&str]) -> Self {
         let known: Vec<String> = supported.iter().map(|value| format!("{value:?}")).collect();
         let message =
@@ -54,17 +51,17 @@ impl Cause {
         Self::new("FieldValueNotSupported", field, message)
     }
 
-    /// A field that may not be set, or not be changed.
+    /// Creates a cause for a field that must not be set or changed.
     pub fn forbidden(field: impl Into<String>, detail: impl Display) -> Self {
         Self::new("FieldValueForbidden", field, with_detail("Forbidden", detail))
     }
 
-    /// A value that may be there only once.
+    /// Creates a cause for a duplicate value.
     pub fn duplicate(field: impl Into<String>, value: impl Display) -> Self {
         Self::new("FieldValueDuplicate", field, format!("Duplicate value: {value}"))
     }
 
-    /// Any other cause, in the server's own words.
+    /// Creates a cause with an arbitrary reason and message.
     pub fn new(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { reason, field: field.into(), message: message.into() }
     }
@@ -81,48 +78,48 @@ fn with_detail(what: &str, detail: impl Display) -> String {
 }
 
 impl ApiError {
-    /// There is no such object.
+    /// Creates a 404 `NotFound` error for a missing object.
     #[must_use]
     pub fn not_found(resource: &Resource, name: &str) -> Self {
         Self::new(404, "NotFound", format!("{resource} \"{name}\" not found")).about(resource, name)
     }
 
-    /// There is nothing at this path.
+    /// Creates a 404 `NotFound` error for an unknown API path.
     #[must_use]
     pub fn unknown_path() -> Self {
         Self::new(404, "NotFound", "the server could not find the requested resource")
             .with_details(json!({}))
     }
 
-    /// An object of that name is there already.
+    /// Creates a 409 `AlreadyExists` error.
     #[must_use]
     pub fn already_exists(resource: &Resource, name: &str) -> Self {
         Self::new(409, "AlreadyExists", format!("{resource} \"{name}\" already exists"))
             .about(resource, name)
     }
 
-    /// The object is not in the state that the request relies on.
+    /// Creates a 409 `Conflict` error, for example for a failed precondition.
     #[must_use]
     pub fn conflict(resource: &Resource, name: &str, why: impl Display) -> Self {
         let message = format!("Operation cannot be fulfilled on {resource} \"{name}\": {why}");
         Self::new(409, "Conflict", message).about(resource, name)
     }
 
-    /// The object was changed since the writer read it.
+    /// Creates the 409 `Conflict` error for a stale `resourceVersion`.
     #[must_use]
     pub fn modified(resource: &Resource, name: &str) -> Self {
         let why = "the object has been modified; please apply your changes to the latest version and try again";
         Self::conflict(resource, name, why)
     }
 
-    /// Not allowed in this state of the world.
+    /// Creates a 403 `Forbidden` error.
     #[must_use]
     pub fn forbidden(resource: &Resource, name: &str, why: impl Display) -> Self {
         Self::new(403, "Forbidden", format!("{resource} \"{name}\" is forbidden: {why}"))
             .about(resource, name)
     }
 
-    /// Fields are not acceptable.
+    /// Creates a 422 `Invalid` error from field validation errors.
     #[must_use]
     pub fn invalid(resource: &Resource, name: &str, causes: &[Cause]) -> Self {
         let mut texts: Vec<String> = Vec::new();
@@ -147,25 +144,25 @@ impl ApiError {
         Self::new(422, "Invalid", message).with_details(details.into())
     }
 
-    /// The request makes no sense.
+    /// Creates a 400 `BadRequest` error.
     #[must_use]
     pub fn bad_request(message: impl Into<String>) -> Self {
         Self::new(400, "BadRequest", message)
     }
 
-    /// The same refusal of an object about which there was something to say besides.
+    /// Attaches warnings to this error.
     pub(super) fn with_warnings(self, warnings: Vec<String>) -> Self {
         Self { warnings, ..self }
     }
 
-    /// This resource cannot do that.
+    /// Creates a 405 error for a method that the resource does not support.
     #[must_use]
     pub fn method_not_allowed() -> Self {
         let message = "the server does not allow this method on the requested resource";
         Self::new(405, "MethodNotAllowed", message).with_details(json!({}))
     }
 
-    /// The body is in a format that cannot be read here.
+    /// Creates a 415 error for an unsupported content type.
     #[must_use]
     pub fn unsupported_media_type(accepted: &str) -> Self {
         let message = format!(
@@ -174,15 +171,14 @@ impl ApiError {
         Self::new(415, "UnsupportedMediaType", message)
     }
 
-    /// The body is larger than what is read.
+    /// Creates a 413 error for a request body over `limit` bytes.
     #[must_use]
     pub fn too_large(limit: usize) -> Self {
         let message = format!("Request entity too large: limit is {limit}");
         Self::new(413, "RequestEntityTooLarge", message)
     }
 
-    /// The parameters of a request contradict each other or cannot be read. `kind` is for example
-    /// `ListOptions`.
+    /// Creates a 422 error for invalid or conflicting request options. `kind` is, for example, `ListOptions`.
     #[must_use]
     pub fn invalid_options(kind: &str, causes: &[Cause]) -> Self {
         let texts: Vec<String> =
@@ -193,7 +189,7 @@ impl ApiError {
         Self::new(422, "Invalid", message).with_details(details)
     }
 
-    /// A patch whose result is not an object of the kind.
+    /// Creates a 422 error for a patch whose result is not a valid object of its kind.
     #[must_use]
     pub fn invalid_patch(shown: &str, why: &str) -> Self {
         let cause = Cause::invalid("patch", format!("{shown:?}"), why);
@@ -201,19 +197,19 @@ impl ApiError {
         Self::new(422, "Invalid", message).with_details(json!({"causes": list_causes(&[cause])}))
     }
 
-    /// The revision is no longer known.
+    /// Creates a 410 `Expired` error for a `resourceVersion` that is too old.
     #[must_use]
     pub fn expired(message: impl Into<String>) -> Self {
         Self::new(410, "Expired", message)
     }
 
-    /// The simulation does not have this. Fails loudly, so that nobody takes it for done.
+    /// Creates a 501 error for a feature that the simulator does not implement, so that it is never silently ignored.
     #[must_use]
     pub fn not_modelled(what: impl Display) -> Self {
         Self::new(501, "InternalError", format!("not modelled: {what}"))
     }
 
-    /// A refusal with a code, a reason and a message.
+    /// Creates an error from an HTTP status code, a reason and a message.
     #[must_use]
     pub fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
         Self { code, reason, message: message.into(), details: None, warnings: Vec::new() }
@@ -236,35 +232,35 @@ impl ApiError {
         self.with_details(details.into())
     }
 
-    /// The `details`, when there are any.
+    /// Returns the `details` of the `Status` object, if any.
     #[must_use]
     pub fn details(&self) -> Option<&Value> {
         self.details.as_deref()
     }
 
-    /// A path that nothing on the server handles.
+    /// Creates the plain-text 404 error for a path without a handler.
     pub(super) fn page_not_found() -> Self {
         Self::new(404, "", "404 page not found")
     }
 
-    /// Whether nothing at all is served at the path, so that the answer is no `Status`.
+    /// Whether this is the plain-text 404 error, which is sent without a `Status` object.
     pub(super) fn is_page_not_found(&self) -> bool {
         self.code == 404 && self.reason.is_empty()
     }
 
-    /// Whether it says that there is no such object.
+    /// Whether the reason is `NotFound`.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
         self.reason == "NotFound"
     }
 
-    /// Whether it says that the object has changed meanwhile.
+    /// Whether the reason is `Conflict`.
     #[must_use]
     pub fn is_conflict(&self) -> bool {
         self.reason == "Conflict"
     }
 
-    /// The `Status` object that a client gets.
+    /// Returns the `Status` object to send to the client.
     #[must_use]
     pub fn status(&self) -> Value {
         let mut status = json!({

@@ -1,7 +1,7 @@
-//! The part of JSONPath that printer columns, scale paths and selectable fields use.
+//! The JSONPath subset used by printer columns, scale paths and selectable fields.
 //!
-//! Owns: parsing and evaluating `.a.b`, `['a.b']`, `[0]`, `[*]` and `[?(@.a=="b")]`.
-//! Always holds: a path that leads nowhere gives nothing; it is not an error.
+//! Supports `.a.b`, `['a.b']`, `[0]`, `[*]` and `[?(@.a=="b")]`. A path without matches gives an empty result, not an
+//! error.
 
 use serde_json::Value;
 
@@ -13,12 +13,12 @@ enum Step {
     Where { path: Vec<String>, equal: bool, value: String },
 }
 
-/// A parsed path.
+/// A parsed JSONPath expression.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Path(Vec<Step>);
 
 impl Path {
-    /// Parses a path; `None` when it uses more than is modelled.
+    /// Parses a JSONPath expression. Returns `None` for unsupported syntax.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let text = text.strip_prefix('{').and_then(|t| t.strip_suffix('}')).unwrap_or(text);
@@ -43,7 +43,7 @@ impl Path {
         Some(Self(steps))
     }
 
-    /// All values that the path leads to.
+    /// Returns all values in `root` that the path matches.
     pub(crate) fn find<'a>(&self, root: &'a Value) -> Vec<&'a Value> {
         let mut found = vec![root];
         for step in &self.0 {
@@ -82,14 +82,14 @@ impl Step {
     }
 }
 
-/// Where a field name ends: at the next `.` or `[` that is not escaped.
+/// Returns the index at which a field name ends: the next unescaped `.` or `[`.
 fn name_end(text: &str) -> usize {
     let escaped = |at: usize| text[..at].ends_with('\\');
     let ends = text.match_indices(['.', '[']).map(|(at, _)| at);
     ends.filter(|at| !escaped(*at)).min().unwrap_or(text.len())
 }
 
-/// Where the bracket that is open ends, strings aside.
+/// Returns the index of the `]` that closes the current bracket, ignoring quoted strings.
 fn closing(text: &str) -> Option<usize> {
     let (mut quote, mut depth) = (None, 0);
     for (at, c) in text.char_indices() {
@@ -129,14 +129,14 @@ fn unquote(text: &str) -> Option<&str> {
     ['\'', '"'].iter().find_map(|&quote| text.strip_prefix(quote)?.strip_suffix(quote))
 }
 
-/// The value at a dotted path of plain field names.
+/// Returns the value at a dotted path of field names.
 pub(crate) fn field<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('.')
         .filter(|name| !name.is_empty())
         .try_fold(object, |object, name| object.get(name))
 }
 
-/// Sets the value at a dotted path, making what is missing on the way.
+/// Sets the value at a dotted path, creating missing parent objects.
 pub(crate) fn set_field(object: &mut Value, path: &str, value: Value) {
     let mut place = object;
     for name in path.split('.').filter(|name| !name.is_empty()) {

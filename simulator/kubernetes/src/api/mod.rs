@@ -1,12 +1,10 @@
-//! The simulated Kubernetes API server.
+//! The simulated Kubernetes API server. It has no clock or sockets of its own: callers pass in the time.
 //!
-//! Owns: objects, their revisions, and what a request does to them.
-//! Always holds: a request sees all earlier ones (one server, one order); what a real 1.34 server
-//! would refuse is refused with the same code, reason and words; what is not modelled fails loudly.
-//! Deliberately does not know: controllers, kubelets, time (it is told) and sockets.
+//! Invariants: requests are totally ordered, and each sees all earlier ones; a request that a real 1.34 server rejects
+//! gets the same code, reason and message; unsupported features fail with "not modelled".
 //!
-//! Reading order: [`resource`] and `kinds` (what kinds there are), `storage` (objects, their history and
-//! their life), `verbs` (what a request asks for), `wire` (the forms in which it is said).
+//! Reading order: [`resource`] and `kinds` (the resource types), `storage` (objects, history and lifecycle), `verbs`
+//! (request handling), `wire` (HTTP and encodings).
 
 mod admission;
 pub mod condition;

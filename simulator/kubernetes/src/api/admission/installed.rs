@@ -1,8 +1,7 @@
-//! Admission by what other people have installed in a cluster.
+//! Third-party admission: a service mesh webhook that injects a sidecar, and a policy that rejects pods without an
+//! owner.
 //!
-//! Owns: a mesh, whose webhook adds a container to pods, and a policy that refuses pods without an owner.
-//! Always holds: both see what the API server is asked to create, also where that is only tried; what is there
-//! already is left alone.
+//! Invariants: both apply to every create request, including dry runs, and never to existing pods.
 
 use serde_json::{Value, json};
 
@@ -11,32 +10,32 @@ use crate::{
     object::Meta,
 };
 
-/// The image of the container that the mesh adds. It runs until it is told to stop.
+/// Image of the sidecar that the service mesh injects. It runs until it is terminated.
 pub const MESH_IMAGE: &str = "mesh-proxy:v1";
 
-/// The name of that container.
+/// Name of the sidecar container that the service mesh injects.
 pub const MESH_CONTAINER: &str = "mesh-proxy";
 
-/// The label and the annotation by which a pod does without, as Istio reads them ("Installing the Sidecar").
+/// Label or annotation with which a pod opts out of sidecar injection, as in Istio ("Installing the Sidecar").
 const INJECT: &str = "sidecar.istio.io/inject";
 
-/// What has a say in which pods there are.
+/// The third-party admission add-ons that are enabled in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Installed {
-    /// A mesh adds a container to each new pod.
+    /// Whether a service mesh injects a sidecar into each new pod.
     pub mesh: bool,
-    /// A policy refuses pods without an owner, as Kyverno's "Prevent Bare Pods" does.
+    /// Whether a policy rejects pods without an owner, like Kyverno's "Prevent Bare Pods".
     pub owned_pods_only: bool,
 }
 
 impl ApiServer {
-    /// From now on these have a say.
+    /// Sets the admission add-ons that apply to subsequent requests.
     pub fn set_installed(&mut self, installed: Installed) {
         self.installed = installed;
     }
 
-    /// What webhooks make of a new pod. The mesh puts its container first, as Linkerd does, and Istio where
-    /// applications wait for it.
+    /// Injects the service mesh sidecar into a new pod. It becomes the first container, as in Linkerd, and in Istio
+    /// when applications wait for the proxy.
     pub(crate) fn inject(&self, pod: &mut Value) {
         if !self.installed.mesh || does_without(pod) {
             return;
@@ -51,7 +50,7 @@ impl ApiServer {
         }
     }
 
-    /// What policies refuse, in the words and with the code of a ValidatingAdmissionPolicy.
+    /// Enforces the policy against ownerless pods, with the status code and message of a ValidatingAdmissionPolicy.
     pub(super) fn check_policies(&self, r: &Resource, object: &Value) -> Result<(), ApiError> {
         let owners = object["metadata"]["ownerReferences"].as_array();
         let has_owner = owners.is_some_and(|owners| !owners.is_empty());

@@ -1,8 +1,6 @@
-//! LimitRanges: what containers get that ask for nothing, and how much pods and claims may ask for.
+//! The LimitRanger admission plugin: default resources for containers, and bounds for pods and PVCs.
 //!
-//! Owns: the defaults and the limits of a namespace.
-//! Always holds: a container keeps what it asks for itself.
-//! Deliberately does not know: quotas; who asks for too little here may still ask for too much there.
+//! Invariants: defaults never override a container's own requests or limits.
 
 use std::collections::BTreeMap;
 
@@ -21,13 +19,13 @@ use crate::{
 
 const ANNOTATION: &str = "kubernetes.io/limit-ranger";
 
-/// Gives containers what they do not ask for themselves, and says so on the pod.
+/// Applies the LimitRange defaults to a pod's containers and records them in an annotation.
 pub(crate) fn fill_in(api: &ApiServer, pod: &mut Value) {
     let (mut limits, mut requests) = (Map::new(), Map::new());
     for range in api.store.list(&LIMIT_RANGES.id, Some(pod.namespace())) {
         for limit in limits_of(range, "Container") {
             let given = |field: &str| limit[field].as_object().cloned().unwrap_or_default();
-            // The first range that says something is the one that counts.
+            // The first LimitRange that sets a default wins.
             for (name, amount) in given("default") {
                 limits.entry(name).or_insert(amount);
             }
@@ -63,7 +61,7 @@ pub(crate) fn fill_in(api: &ApiServer, pod: &mut Value) {
     }
 }
 
-/// Adds what is missing, and gives the names of it.
+/// Adds the defaults that `given` lacks and returns their resource names.
 fn complete(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
     let missing = |name: &&String| given.get(name.as_str()).is_none();
     let missing: Vec<String> = defaults.keys().filter(missing).cloned().collect();
@@ -79,7 +77,7 @@ fn limits_of<'a>(range: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Va
 }
 
 impl ApiServer {
-    /// Refuses a pod or a claim that asks for more or less than its namespace allows.
+    /// Rejects a pod or PVC whose resources are outside the namespace's LimitRanges.
     pub(super) fn check_limits(&self, r: &Resource, object: &Value) -> Result<(), ApiError> {
         let Some(check) = r.rules.limits else {
             return Ok(());
@@ -121,7 +119,7 @@ pub(crate) fn check_pod(range: &Value, spec: &Value) -> Vec<String> {
     wrong
 }
 
-/// A claim has no limits, only requests.
+/// Returns a PVC's violations of a LimitRange. PVCs have only requests, no limits.
 pub(crate) fn check_claim(range: &Value, spec: &Value) -> Vec<String> {
     let requests = amounts(&spec["resources"]["requests"]);
     let mut wrong = Vec::new();
@@ -131,7 +129,7 @@ pub(crate) fn check_claim(range: &Value, spec: &Value) -> Vec<String> {
     wrong
 }
 
-/// One limit and what is asked for.
+/// One LimitRange item, with the requests and limits to check against it.
 struct Check<'a> {
     limit: &'a Value,
     requests: &'a Amounts,
@@ -153,7 +151,8 @@ impl Check<'_> {
         }
     }
 
-    /// What is wrong with an amount that has to be there as a request, or as a limit.
+    /// Returns the violation message if resource `name` breaks a bound, or lacks the required request or limit
+    /// (`must`).
     fn problem(
         &self,
         bound: &str,

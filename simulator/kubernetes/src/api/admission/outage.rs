@@ -1,23 +1,21 @@
-//! Times in which Kubernetes' own controllers cannot write.
+//! Control plane outages, during which built-in controllers cannot write. Network clients are rejected elsewhere.
 //!
-//! Owns: what they are answered then.
-//! Always holds: kubelets still tell what their pods do, and events are still recorded; of several outages the last one
-//! has to end before anything is taken.
-//! Deliberately does not know: clients on the network, which are refused on their way.
+//! Invariants: kubelet updates and events are still accepted; other writes resume only after all overlapping outages
+//! have ended.
 
 use crate::api::{ApiError, ApiServer};
 
-/// Why no write is taken.
+/// The reason that the API server rejects writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outage {
-    /// Kubernetes' own etcd takes none.
+    /// The API server's own etcd is not accepting writes.
     Storage,
     /// A webhook with `failurePolicy: Fail` is down.
     Webhook,
 }
 
 impl Outage {
-    /// What a writer is answered.
+    /// Returns the error that a write gets during this outage.
     #[must_use]
     pub fn refusal(self) -> ApiError {
         match self {
@@ -33,17 +31,17 @@ impl Outage {
 }
 
 impl ApiServer {
-    /// From now on the writes of controllers and of the scheduler are refused.
+    /// Starts rejecting writes from the controllers and the scheduler.
     pub fn begin_outage(&mut self, outage: Outage) {
         self.outages.push(outage);
     }
 
-    /// Ends it. Controllers try again when their back-off is over.
+    /// Ends an outage. Controllers retry when their backoff expires.
     pub fn end_outage(&mut self, outage: Outage) {
         self.outages.retain(|it| *it != outage);
     }
 
-    /// The server, if it takes a write of this part of the control plane now.
+    /// Returns the server for a write by the control plane component `manager`, or the error of an active outage.
     pub(crate) fn admitting(&mut self, manager: &str) -> Result<&mut Self, ApiError> {
         match self.outages.first().copied() {
             Some(outage) if manager != "kubelet" => Err(outage.refusal()),

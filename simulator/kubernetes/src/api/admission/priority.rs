@@ -1,8 +1,6 @@
-//! PriorityClasses: how important a pod is.
+//! The Priority admission plugin, which resolves a pod's PriorityClass to a priority value.
 //!
-//! Owns: the number that a pod gets for the name of its class.
-//! Always holds: a pod whose class is not there is refused.
-//! Deliberately does not know: who has to make room for whom.
+//! Invariants: a pod that names a missing PriorityClass is rejected.
 
 use serde_json::Value;
 
@@ -11,13 +9,13 @@ use crate::{
     object::Meta,
 };
 
-/// Gives a new pod the priority of its class.
+/// Sets a new pod's priority and preemption policy from its PriorityClass.
 pub(crate) fn admit(api: &ApiServer, r: &Resource, pod: &mut Value) -> Result<(), ApiError> {
     let refuse = |pod: &Value, why: String| Err(ApiError::forbidden(r, pod.name(), why));
     let named = pod["spec"]["priorityClassName"].as_str().unwrap_or_default();
     let class = if named.is_empty() {
         let classes = api.store.list(&PRIORITY_CLASSES.id, None);
-        // The least important of those that claim to be the default.
+        // If several classes set `globalDefault`, the lowest priority wins.
         classes
             .filter(|class| class["globalDefault"] == true)
             .min_by_key(|class| class["value"].as_i64())

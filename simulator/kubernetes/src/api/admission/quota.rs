@@ -1,8 +1,7 @@
-//! ResourceQuotas: how much the objects of a namespace may use together.
+//! The ResourceQuota admission plugin: rejects writes that exceed a quota and charges the rest. The quota controller
+//! releases usage.
 //!
-//! Owns: refusing what would be too much, and counting what is let in.
-//! Always holds: a quota whose status says nothing yet limits nothing.
-//! Deliberately does not know: what is given back; the quota controller counts anew when objects go.
+//! Invariants: a quota is not enforced until its status is populated.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,7 +18,7 @@ use crate::{
     object::Meta,
 };
 
-/// Resources that each container has to ask for as soon as there is a quota for them.
+/// Resources that every container must specify if a quota covers them.
 const EXPLICIT: [&str; 6] =
     ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 
@@ -61,7 +60,7 @@ impl ApiServer {
     }
 }
 
-/// Refuses a pod with a container that does not say how much it wants of what is limited.
+/// Rejects a pod if any container omits a request or limit that the quota covers.
 fn check_explicit(quota: &Value, spec: &Value) -> Result<(), String> {
     let limited = amounts(&quota["status"]["hard"]);
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -90,7 +89,8 @@ fn check_explicit(quota: &Value, spec: &Value) -> Result<(), String> {
     Err(format!("failed quota: {name}: must specify {}", said.join("; ")))
 }
 
-/// The quota with more used, if it counts any of it.
+/// Returns the quota with `more` added to its usage, or `None` if it tracks none of those resources. Fails if it would
+/// be exceeded.
 fn charge(quota: &Value, more: &Amounts) -> Result<Option<Value>, String> {
     let hard = amounts(&quota["status"]["hard"]);
     let used = amounts(&quota["status"]["used"]);

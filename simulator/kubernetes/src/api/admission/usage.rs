@@ -1,7 +1,6 @@
-//! What objects use of what a namespace may use.
+//! Computes the quota usage of objects and namespaces. Each kind defines what its objects use.
 //!
-//! Owns: adding up what objects count for; how much that is, each kind says itself.
-//! Always holds: a pod that has ended counts for nothing but itself.
+//! Invariants: a terminated pod counts only towards the object count.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +8,10 @@ use serde_json::Value;
 
 use crate::api::{ApiServer, Resource, quantity::Amount};
 
-/// Amounts by the name of their resource.
+/// Quantities by resource name.
 pub(crate) type Amounts = BTreeMap<String, Amount>;
 
-/// The amounts of a list of resources in an object.
+/// Parses a `ResourceList`, skipping invalid quantities.
 pub(crate) fn amounts(list: &Value) -> Amounts {
     let entries = list.as_object().into_iter().flatten();
     entries
@@ -20,7 +19,8 @@ pub(crate) fn amounts(list: &Value) -> Amounts {
         .collect()
 }
 
-/// What the containers of a pod ask for together, or what any one of those that run before them does.
+/// Returns a pod's effective requests or limits (`part`): the sum over its containers, or its largest init container if
+/// that is more.
 pub(crate) fn requests_of_pod(spec: &Value, part: &str) -> Amounts {
     let of = |list: &str| {
         let containers = spec[list].as_array().into_iter().flatten();
@@ -38,19 +38,19 @@ pub(crate) fn requests_of_pod(spec: &Value, part: &str) -> Amounts {
     total
 }
 
-/// What an object counts for.
+/// Returns the quota usage of one object, including its object count.
 pub(super) fn of(r: &Resource, object: &Value) -> Amounts {
     let mut used = (r.rules.uses)(object);
     used.insert(format!("count/{r}"), Amount::whole(1));
     used
 }
 
-/// One of a resource.
+/// Returns a usage of 1 for the resource `name`.
 pub(crate) fn one(name: &str) -> Amounts {
     Amounts::from([(name.to_owned(), Amount::whole(1))])
 }
 
-/// What all objects of a namespace use together.
+/// Returns the total quota usage of all objects in a namespace.
 #[must_use]
 pub(crate) fn used_in(api: &ApiServer, namespace: &str) -> BTreeMap<String, Amount> {
     let mut total = Amounts::new();

@@ -1,14 +1,14 @@
-//! Which definitions the API server is to look at, and when.
+//! The work queue of CRDs that the API server has to reconcile.
 
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::watch;
 
-/// How long a change takes to reach the server's own controllers.
+/// Delay before the API server's CRD controllers see a change.
 const LAG: SignedDuration = SignedDuration::from_millis(10);
 
-/// The definitions that are to be looked at, and when.
+/// CRDs waiting to be reconciled, each with its due time.
 pub(crate) struct Agenda {
     tasks: BTreeMap<String, Task>,
     pub(super) next: watch::Sender<Option<Timestamp>>,
@@ -17,7 +17,7 @@ pub(crate) struct Agenda {
 #[derive(Clone, Copy)]
 pub(super) struct Task {
     pub(super) due: Timestamp,
-    /// Until when the last objects of the kind are waited for, when that has begun.
+    /// Deadline for the CRD's remaining objects to be deleted. Set once cleanup has started.
     pub(super) waits: Option<Timestamp>,
 }
 
@@ -28,7 +28,7 @@ impl Default for Agenda {
 }
 
 impl Agenda {
-    /// Has a definition looked at. One whose last objects are waited for is looked at when it was to be.
+    /// Queues a CRD for reconciliation. An entry that is already queued keeps its due time.
     pub(crate) fn add(&mut self, now: Timestamp, name: &str) {
         let task = Task { due: now + LAG, waits: None };
         self.tasks.entry(name.to_owned()).or_insert(task);

@@ -1,7 +1,6 @@
-//! The status of a CustomResourceDefinition.
+//! A CRD's status: accepted names, stored versions and conditions.
 //!
-//! Owns: which names are accepted, and the conditions that say what has become of a definition.
-//! Always holds: a name is accepted once in a group; a kind that was established stays so.
+//! Invariants: a name is accepted for only one CRD in a group; an established CRD stays established.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +12,7 @@ use crate::api::{
     metadata::{self, fields},
 };
 
-/// A condition that says how the deletion of a kind's objects goes on.
+/// Status, reason and message of the `Terminating` condition before a CRD's objects start being deleted.
 pub(super) const PENDING: [&str; 3] = [
     "True",
     "InstanceDeletionPending",
@@ -31,7 +30,7 @@ pub(super) const COMPLETED: [&str; 3] =
 pub(super) const NEVER_ESTABLISHED: [&str; 3] =
     ["False", "NeverEstablished", "resource was never established"];
 
-/// The status that a new definition has.
+/// Returns the status of a newly created CRD.
 pub(crate) fn initial(definition: &Value) -> Value {
     json!({
         "conditions": null, "acceptedNames": {"plural": "", "kind": ""},
@@ -39,7 +38,7 @@ pub(crate) fn initial(definition: &Value) -> Value {
     })
 }
 
-/// The versions in which objects may be stored: those that were, and the one that is.
+/// Returns `status.storedVersions` with the current storage version added.
 pub(crate) fn stored_versions(definition: &Value) -> Value {
     let versions = definition["spec"]["versions"].as_array();
     let storage = versions.into_iter().flatten().find(|version| version["storage"] == true);
@@ -65,8 +64,8 @@ pub(super) fn set(definition: &mut Value, kind: &str, said: [&str; 3], now: Time
     }
 }
 
-/// The definition after its names were compared with those that others of its group have; `None`
-/// when there is nothing new to say.
+/// Checks a CRD's names for conflicts within its API group. Returns the CRD with updated status, or `None` if it is
+/// unchanged.
 pub(super) fn judge_names<'a>(
     definition: &Value,
     group: impl Iterator<Item = &'a Value>,
@@ -96,7 +95,7 @@ pub(super) fn judge_names<'a>(
     (judged["status"] != definition["status"]).then_some(judged)
 }
 
-/// Names that are accepted in a group.
+/// The resource and kind names already accepted in an API group.
 #[derive(Default)]
 struct Taken {
     resources: BTreeSet<String>,
@@ -118,7 +117,7 @@ impl Taken {
         taken
     }
 
-    /// The names that a definition has from now on, and the last of its conflicts.
+    /// Returns a CRD's new accepted names, and the reason and message of its last name conflict, if any.
     fn accept(&self, wanted: &Value, had: &Value) -> (Value, Option<(&'static str, String)>) {
         let (mut accepted, mut conflict) = (had.clone(), None);
         for (field, reason, known) in [
@@ -141,7 +140,7 @@ impl Taken {
     }
 }
 
-/// What stands against a name, or against each of a list: others have it.
+/// Returns a conflict message for each requested name that another CRD already uses.
 fn in_use(wanted: &Value, had: &Value, taken: &BTreeSet<String>) -> Vec<String> {
     let names = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();

@@ -1,10 +1,6 @@
-//! What the API server does by itself with the definitions that it stores.
+//! The API server's CRD controllers: they accept names, establish CRDs, and delete the objects of terminating CRDs.
 //!
-//! Owns: accepting their names, establishing their kinds, and deleting the objects of a kind that is
-//! to go.
-//! Always holds: a definition goes only after the last object of its kind; each step is a write of
-//! its own, some moments after what caused it.
-//! Deliberately does not know: who calls; time is told.
+//! Invariants: a CRD is removed only after its last object; each step is a separate write, shortly after its cause.
 
 use std::sync::Arc;
 
@@ -28,24 +24,24 @@ use crate::{
     object::Meta,
 };
 
-/// How often it is looked whether a kind that is to go has objects left, and for how long at a stretch.
+/// Interval between checks for remaining objects of a terminating CRD.
 const POLL: SignedDuration = SignedDuration::from_secs(5);
 const PATIENCE: SignedDuration = SignedDuration::from_mins(1);
-/// Long enough for a kind to be served like one that was always there.
+/// How far [`ApiServer::install_crd`] backdates a CRD, so that requests for its kind are not delayed.
 const SETTLED: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {
-    /// Installs a definition like an administrator who waits until its kind is served.
+    /// Creates a CRD and establishes it, so that its kind is served immediately.
     ///
     /// # Errors
-    /// When it is installed already, or is invalid.
+    /// Fails if the CRD already exists or is invalid.
     pub fn install(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
         self.create(now - SETTLED, "kubectl", &DEFINITIONS, definition)?;
         self.step(now);
         Ok(())
     }
 
-    /// Does what the server's own controllers have to do by now.
+    /// Reconciles all CRDs that are due at `now`.
     pub fn step(&mut self, now: Timestamp) {
         while let Some((name, task)) = self.agenda.take(now) {
             let writer = Writer::new(task.due, "kube-apiserver");
@@ -53,7 +49,7 @@ impl ApiServer {
         }
     }
 
-    /// When the server's own controllers have to do something.
+    /// Subscribes to the time at which the CRD controllers next have work to do.
     #[must_use]
     pub fn due(&self) -> watch::Receiver<Option<Timestamp>> {
         self.agenda.next.subscribe()
@@ -90,7 +86,7 @@ impl ApiServer {
         }
     }
 
-    /// Names may be free now that others of the group have waited for.
+    /// Queues the other CRDs of the same group, whose name conflicts may now be resolved.
     fn look_at_others(&mut self, writer: &Writer, name: &str) {
         let group = name.split_once('.').map_or("", |(_, group)| group);
         let others: Vec<String> = self
@@ -104,7 +100,7 @@ impl ApiServer {
         }
     }
 
-    /// Deletes the objects of a kind, and its definition when there are none.
+    /// Deletes a terminating CRD's objects, and removes its finalizer once none remain.
     fn clean_up_kind(&mut self, writer: &Writer, name: &str, stored: &Value, task: Task) {
         let mut said = stored.clone();
         if !condition::is_true(stored, "Established") {
@@ -136,12 +132,12 @@ impl ApiServer {
         let r = Arc::clone(&kind.resource);
         for object in self.list(&r, None) {
             let place = (object.namespace(), object.name());
-            // What holds an object back holds the definition back as well.
+            // An object that cannot be deleted also blocks the deletion of the CRD.
             let _ = self.delete_as(writer, &r, place, &DeleteOptions::default());
         }
     }
 
-    /// Lets a definition go, unless somebody else holds it too.
+    /// Removes the cleanup finalizer, which deletes the CRD unless it has other finalizers.
     fn release(&mut self, writer: &Writer, mut definition: Value) {
         let mut held: Vec<&str> = definition.finalizers();
         held.retain(|finalizer| *finalizer != CLEANUP);
@@ -153,6 +149,6 @@ impl ApiServer {
     fn write_status(&mut self, writer: &Writer, mut definition: Value) {
         metadata::of(&mut definition).remove("resourceVersion");
         self.update_as(writer, &DEFINITIONS, "status", definition)
-            .expect("a stored definition takes the status that its own server gives it");
+            .expect("the API server's own status update of a stored CRD should succeed");
     }
 }

@@ -1,7 +1,6 @@
-//! PersistentVolumeClaims.
+//! The PersistentVolumeClaim (PVC) kind: defaults, the default StorageClass, validation and expansion.
 //!
-//! Owns: their defaults, the default class, and what a claim may change.
-//! Always holds: a new claim carries the finalizer that protects it while in use.
+//! Invariants: every new PVC gets the `kubernetes.io/pvc-protection` finalizer.
 
 use std::borrow::Cow::Borrowed;
 
@@ -24,7 +23,7 @@ use crate::{
     object::Meta,
 };
 
-/// `persistentvolumeclaims`.
+/// The core/v1 PersistentVolumeClaim resource.
 pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
     id: "persistentvolumeclaims",
     names: ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"],
@@ -40,7 +39,7 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
     warn: |claim| warnings::of_claim(&claim["spec"], "spec"),
     limits: Some(limits::check_claim),
     grows: true,
-    uses,
+    uses: quota_usage,
     columns: &[
         ("Name", 0),
         ("Status", 0),
@@ -58,14 +57,14 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
 
 const MODES: [&str; 4] = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
 
-/// Gives a claim without a class the default one, and protects it.
+/// Assigns the default StorageClass to a PVC that names none, and adds the protection finalizer.
 fn admit(api: &mut ApiServer, claim: &mut Value) -> Result<(), ApiError> {
     let spec = fields(&mut claim["spec"]);
     if !spec.contains_key("storageClassName") {
         let classes = api.store.list(&STORAGE_CLASSES.id, None);
         let default = classes
             .filter(|class| storage_class::is_default(class))
-            // The youngest wins; names settle a tie.
+            // The newest default class wins; ties are broken by name.
             .max_by_key(|class| {
                 (class.text("/metadata/creationTimestamp"), std::cmp::Reverse(class.name()))
             });
@@ -107,7 +106,7 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<Cause> {
             spec["resources"]["requests"] = Value::Null;
         }
         spec["volumeAttributesClassName"] = Value::Null;
-        // The binder may name the volume, once.
+        // The PV controller may set `volumeName` once.
         if live["spec"]["volumeName"].as_str().is_none_or(str::is_empty) {
             spec["volumeName"] = Value::Null;
         }
@@ -128,7 +127,7 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<Cause> {
     Vec::new()
 }
 
-/// Refuses to grow a claim whose class does not allow it.
+/// Rejects expanding a PVC that is unbound or whose StorageClass does not allow expansion.
 fn admit_growth(api: &ApiServer, claim: &Value, live: &Value) -> Result<(), ApiError> {
     let size = |object: &Value| {
         let size = &object["spec"]["resources"]["requests"]["storage"];
@@ -151,7 +150,7 @@ fn admit_growth(api: &ApiServer, claim: &Value, live: &Value) -> Result<(), ApiE
     Err(ApiError::forbidden(&PERSISTENT_VOLUME_CLAIMS, name, why))
 }
 
-fn uses(claim: &Value) -> Amounts {
+fn quota_usage(claim: &Value) -> Amounts {
     let spec = &claim["spec"];
     let size = amounts(&spec["resources"]["requests"]);
     let size = size.get("storage").copied().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! ConfigMaps.
+//! The ConfigMap kind and its validation.
 
 use std::borrow::Cow::Borrowed;
 
@@ -10,7 +10,7 @@ use crate::{
     object::Meta,
 };
 
-/// `configmaps`.
+/// The core/v1 ConfigMap resource.
 pub static CONFIG_MAPS: Resource = Resource::built_in(&Kind {
     id: "configmaps",
     names: ["configmaps", "configmap", "ConfigMap"],

@@ -1,4 +1,4 @@
-//! ControllerRevisions.
+//! The ControllerRevision kind.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -12,7 +12,7 @@ use crate::{
     object::Meta,
 };
 
-/// `controllerrevisions`.
+/// The apps/v1 ControllerRevision resource.
 pub static CONTROLLER_REVISIONS: Resource = Resource::built_in(&Kind {
     id: "controllerrevisions.apps",
     api: ("apps", "v1"),

@@ -1,7 +1,4 @@
-//! What ConfigMaps and Secrets have in common.
-//!
-//! Owns: keys, sizes, immutability, base64.
-//! Always holds: what a secret stores is base64.
+//! Validation and base64 helpers shared by ConfigMaps and Secrets: keys, size limit and immutability.
 
 use k8s_openapi::ByteString;
 use serde_json::{Map, Value};
@@ -26,7 +23,7 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
     text
 }
 
-/// The bytes that a base64 text stands for.
+/// Decodes a base64 JSON string. Returns `None` if it is invalid.
 pub(crate) fn bytes(value: &Value) -> Option<Vec<u8>> {
     let ByteString(bytes) = serde_json::from_value(value.clone()).ok()?;
     Some(bytes)
@@ -44,7 +41,7 @@ pub(super) fn check_keys(object: &Value, list: &str, causes: &mut Vec<Cause>) {
         if key.is_empty() || !key.chars().all(allowed) {
             wrong(KEY);
         }
-        // They would be other folders where the object is mounted.
+        // These keys would refer to other directories when the object is mounted.
         match key.as_str() {
             "." => wrong("must not be '.'"),
             ".." => wrong("must not be '..'"),

@@ -1,9 +1,6 @@
-//! CustomResourceDefinitions.
+//! The CustomResourceDefinition (CRD) kind: defaults and validation. Conversion webhooks are not modelled.
 //!
-//! Owns: their defaults, and what makes them invalid.
-//! Always holds: an accepted definition has exactly one storage version, and schemas that can be
-//! used.
-//! Deliberately does not know: what becomes of a valid one; and conversion webhooks.
+//! Invariants: an accepted CRD has exactly one storage version and valid structural schemas.
 
 use std::borrow::Cow::Borrowed;
 
@@ -16,7 +13,7 @@ use crate::{
     schema::{SchemaError, StructuralSchema},
 };
 
-/// `customresourcedefinitions`.
+/// The apiextensions.k8s.io/v1 CustomResourceDefinition resource.
 pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     id: "customresourcedefinitions.apiextensions.k8s.io",
     api: ("apiextensions.k8s.io", "v1"),
@@ -40,7 +37,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     ..Kind::USUAL
 });
 
-/// The finalizer that keeps a definition until its objects are gone.
+/// The finalizer that keeps a CRD until its custom resources are deleted.
 pub(crate) const CLEANUP: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 fn default(definition: &mut Value) {
@@ -90,7 +87,7 @@ fn validate(definition: &Value) -> Vec<Cause> {
     causes
 }
 
-/// Names are parts of paths, so each has to be a label; that of a kind may have capitals.
+/// Checks that a CRD's names are RFC 1035 labels, because they appear in URL paths. Kind names may have capitals.
 fn check_names(given: &Value, causes: &mut Vec<Cause>) {
     let mut check = |at: String, name: &Value, cased: bool| {
         let name = name.as_str().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Deployments.
+//! The Deployment kind: defaults and table columns.
 
 use std::borrow::Cow::Borrowed;
 
@@ -15,7 +15,7 @@ use crate::{
     object::Meta,
 };
 
-/// `deployments`.
+/// The apps/v1 Deployment resource.
 pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
     id: "deployments.apps",
     names: ["deployments", "deployment", "Deployment"],

@@ -1,6 +1,4 @@
-//! PodDisruptionBudgets.
-//!
-//! Always holds: a budget limits from one side only.
+//! The PodDisruptionBudget kind. `minAvailable` and `maxUnavailable` are mutually exclusive.
 
 use std::borrow::Cow::Borrowed;
 
@@ -13,7 +11,7 @@ use crate::{
     object::Meta,
 };
 
-/// `poddisruptionbudgets`.
+/// The policy/v1 PodDisruptionBudget resource.
 pub static POD_DISRUPTION_BUDGETS: Resource = Resource::built_in(&Kind {
     id: "poddisruptionbudgets.policy",
     api: ("policy", "v1"),
@@ -80,7 +78,7 @@ fn is_percent(text: &str) -> bool {
     !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit())
 }
 
-/// The number before the sign; `None` also for one that no number can hold.
+/// Parses a percentage such as `50%`. Returns `None` if it is malformed or overflows.
 fn percent(text: &str) -> Option<u64> {
     text.strip_suffix('%')?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! EndpointSlices: what stands behind a service.
+//! The EndpointSlice kind, which lists the backends of a Service.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -13,7 +13,7 @@ use crate::{
     object::Meta,
 };
 
-/// `endpointslices`.
+/// The discovery.k8s.io/v1 EndpointSlice resource.
 pub static ENDPOINT_SLICES: Resource = Resource::built_in(&Kind {
     id: "endpointslices.discovery.k8s.io",
     api: ("discovery.k8s.io", "v1"),
@@ -45,7 +45,7 @@ fn cells(now: Timestamp, slice: &Value) -> Vec<Value> {
     ]
 }
 
-/// At most three are named, the rest is counted.
+/// Joins the first three items and counts the rest. Returns `absent` for an empty list.
 pub(super) fn few(all: &[String], absent: &str) -> String {
     match all.len() {
         0 => absent.to_owned(),

@@ -1,4 +1,4 @@
-//! Endpoints: the older form of what stands behind a service.
+//! The Endpoints kind, the deprecated predecessor of EndpointSlice.
 
 use std::borrow::Cow::Borrowed;
 
@@ -14,7 +14,7 @@ use crate::{
     object::Meta,
 };
 
-/// `endpoints`.
+/// The core/v1 Endpoints resource.
 pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
     id: "endpoints",
     names: ["endpoints", "endpoints", "Endpoints"],

@@ -1,7 +1,6 @@
-//! Events, which two groups show in two ways.
+//! The Event kind, served in both the core and the `events.k8s.io` API groups.
 //!
-//! Owns: both faces of an event.
-//! Always holds: an event is in the namespace of what it is about; it is stored as the core group shows it.
+//! Invariants: events are stored in the core form, in the namespace of their involved object.
 
 use std::borrow::Cow::Borrowed;
 
@@ -18,7 +17,7 @@ use crate::{
     object::Meta,
 };
 
-/// `events`, as the core group shows them.
+/// The core/v1 Event resource.
 pub static EVENTS: Resource = Resource::built_in(&Kind {
     default: |event| {
         show_empty(
@@ -46,11 +45,11 @@ pub static EVENTS: Resource = Resource::built_in(&Kind {
     ..EITHER
 });
 
-/// `events`, as their own group shows them; the storage is that of [`EVENTS`].
+/// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
 pub static EVENTS_V1: Resource = Resource::built_in(&Kind {
     api: ("events.k8s.io", "v1"),
     view: Some(View {
-        outward,
+        outward: convert_to_events_v1,
         inward: |event| rename(event, FIELDS.map(|(core, own)| (own, core))),
     }),
     default: |event| {
@@ -99,7 +98,7 @@ const EITHER: Kind = Kind {
     ..Kind::USUAL
 };
 
-/// Field names of an event: in the core group, and in `events.k8s.io`.
+/// Event fields whose names differ between API groups, as (core, `events.k8s.io`).
 const FIELDS: [(&str, &str); 7] = [
     ("involvedObject", "regarding"),
     ("message", "note"),
@@ -110,9 +109,9 @@ const FIELDS: [(&str, &str); 7] = [
     ("reportingComponent", "reportingController"),
 ];
 
-fn outward(event: &mut Value) {
+fn convert_to_events_v1(event: &mut Value) {
     rename(event, FIELDS);
-    // Only the core face shows these when they are empty.
+    // Only the core API includes these fields when they are empty.
     for name in ["reportingController", "reportingInstance"] {
         if event[name] == "" {
             fields(event).remove(name);
@@ -134,7 +133,7 @@ fn rename(object: &mut Value, names: [(&str, &str); 7]) {
     *fields = renamed;
 }
 
-/// Go shows these fields of an event even when they are empty.
+/// Adds the event fields that Go serializes even when they are empty.
 fn show_empty(event: &mut Value, shown: &Value) {
     let event = fields(event);
     for (name, value) in shown.as_object().into_iter().flatten() {
@@ -182,7 +181,7 @@ fn validate(event: &Value, core: bool) -> Vec<Cause> {
 }
 
 fn cells(now: Timestamp, event: &Value) -> Vec<Value> {
-    // Either face of an event, and either way of counting, can be shown.
+    // Handles events from either API group, counted by `count` or by `series`.
     let field = |core: &str, own: &str| match &event[core] {
         Value::Null => &event[own],
         found => found,

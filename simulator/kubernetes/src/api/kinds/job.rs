@@ -1,9 +1,9 @@
-//! Jobs. They are only stored: an operator that watches them ends where the kind is not served.
+//! The Job kind. Jobs are stored but never run; the kind is served because operators that watch Jobs exit without it.
 
 use super::{Kind, workload};
 use crate::api::Resource;
 
-/// `jobs`.
+/// The batch/v1 Job resource.
 pub static JOBS: Resource = Resource::built_in(&Kind {
     id: "jobs.batch",
     api: ("batch", "v1"),

@@ -1,7 +1,7 @@
-//! What a kind can say about itself.
+//! The properties and hooks that define a resource kind.
 //!
-//! Always holds: functions are asked in the order in which they stand here, which is that of a real server: defaults,
-//! (ownership of fields is noted,) admission, preparation, validation.
+//! Hooks run in the order in which they are declared, as in a real API server: defaulting, field ownership tracking,
+//! admission, preparation, validation.
 
 use std::borrow::Cow;
 
@@ -13,14 +13,14 @@ use crate::{
     object::Meta,
 };
 
-/// One kind, as its file describes it. What it does not say is as in [`Kind::USUAL`].
+/// The properties and hooks of one resource kind. Kinds take unset fields from [`Kind::DEFAULTS`].
 #[derive(Debug)]
 pub(crate) struct Kind {
-    /// Names the storage; the plural alone in the core group.
+    /// The storage key: `plural.group`, or just the plural in the core group.
     pub id: &'static str,
-    /// Group and version.
+    /// API group and version.
     pub api: (&'static str, &'static str),
-    /// Plural, singular, kind.
+    /// The plural, singular and kind names.
     pub names: [&'static str; 3],
     pub short_names: &'static [Cow<'static, str>],
     pub categories: &'static [Cow<'static, str>],
@@ -31,77 +31,78 @@ pub(crate) struct Kind {
     pub unconditional_update: bool,
     pub returns_deleted: bool,
 
-    /// Beside `status` and `scale`.
+    /// Subresources other than `status` and `scale`.
     pub subresources: &'static [Subresource],
-    /// Subresources that a real server has.
+    /// Subresources that a real server has but the simulator does not model.
     pub unmodelled: &'static [&'static str],
-    /// Whether an update makes an object that is not there.
+    /// Whether updating a missing object creates it.
     pub created_by_update: bool,
-    /// Whether all of them can be deleted in one call, where they have no namespace.
+    /// Whether `deletecollection` is supported. Only applies to cluster-scoped kinds.
     pub deleted_together: bool,
-    /// Names of objects that nobody may delete.
+    /// Names of objects that cannot be deleted.
     pub indispensable: &'static [&'static str],
-    /// What whoever asks for the kind is told.
+    /// The deprecation warning sent to clients that use this kind.
     pub deprecation: Option<&'static str>,
-    /// Where a real server keeps the objects, if not under their plural name.
+    /// The etcd key prefix that a real server uses, if it is not the plural name.
     pub folder: &'static str,
-    /// For a second view of objects that another kind stores.
+    /// Conversions for a kind that serves objects stored by another kind.
     pub view: Option<View>,
 
-    /// What is wrong with a name.
+    /// Validates an object name. Returns the error message if it is invalid.
     pub check_name: fn(&str) -> Option<String>,
-    /// Fills in what is said for absent fields.
+    /// Sets default values for absent fields.
     pub default: fn(&mut Value),
-    /// What admission adds to a new object, or refuses. Nobody owns these fields.
+    /// Mutating admission for a new object; may reject it. The fields that it sets have no field manager.
     pub admit: fn(&mut ApiServer, &mut Value) -> Result<(), ApiError>,
-    /// Gives a new object the state that only the server may set.
+    /// Sets the server-controlled fields of a new object (`PrepareForCreate`).
     pub begin: fn(&mut Value),
-    /// Takes from the live object what an update may not touch.
+    /// Restores from the live object the fields that an update must not change (`PrepareForUpdate`).
     pub keep: fn(&mut Value, &Value),
-    /// What admission adds to a changed object.
+    /// Mutating admission for an updated object.
     pub complete: fn(&mut Value),
-    /// What is wrong with an object, whatever it was before.
+    /// Returns an object's validation errors, without considering its previous state.
     pub validate: fn(&Value) -> Vec<Cause>,
-    /// What is wrong with an object given what it was before.
+    /// Returns the validation errors of an update, given the new and the live object.
     pub validate_update: fn(&Value, &Value) -> Vec<Cause>,
-    /// What is wrong with the status of an object.
+    /// Returns the validation errors of an object's status.
     pub validate_status: fn(&Value) -> Vec<Cause>,
-    /// What admission has against a change.
+    /// Validating admission for an update, given the new and the live object.
     pub admit_update: fn(&ApiServer, &Value, &Value) -> Result<(), ApiError>,
-    /// Gives out what no two objects may have.
+    /// Allocates values that must be unique across objects, such as a Service's cluster IP.
     pub allocate: fn(&mut ApiServer, &mut Value) -> Vec<Cause>,
-    /// What is odd about an object that is accepted.
+    /// Returns the warnings to send for an accepted object.
     pub warn: fn(&Value) -> Vec<String>,
 
-    /// What a LimitRange has against an object.
+    /// Returns the violations of a LimitRange, given the LimitRange and the object's spec.
     pub limits: Option<fn(&Value, &Value) -> Vec<String>>,
-    /// What an object uses of what a ResourceQuota counts.
+    /// Returns an object's ResourceQuota usage.
     pub uses: fn(&Value) -> Amounts,
-    /// Whether a change can make it use more.
+    /// Whether an update can increase an object's quota usage.
     pub grows: bool,
 
-    /// How long an object gets to stop, given what was asked for.
+    /// Returns the deletion grace period in seconds, given the requested one.
     pub grace: Option<fn(&Value, Option<i64>) -> i64>,
-    /// How an object is marked that is to go, if not with its grace and a new generation.
+    /// Marks an object as terminating, instead of the default of setting its grace period and incrementing its
+    /// generation.
     pub mark: Option<fn(Timestamp, &mut Value)>,
-    /// Whether an object without finalizers still has to stay.
+    /// Whether an object's deletion is blocked even though `metadata.finalizers` is empty.
     pub is_held: fn(&Value) -> bool,
 
-    /// Fields that can be selected, beside name and namespace.
+    /// Fields supported by field selectors, in addition to name and namespace.
     pub selectable: &'static [&'static str],
-    /// What `kubectl get` shows.
+    /// The table columns that `kubectl get` shows.
     pub columns: &'static [Column],
-    /// One row of it.
+    /// Returns an object's row in the `kubectl get` table.
     pub cells: fn(Timestamp, &Value) -> Vec<Value>,
 }
 
-/// A column of a table: its name, and the priority that hides it unless the output is wide.
+/// A table column's name and priority. Columns with a priority above 0 appear only in wide output.
 pub(crate) type Column = (&'static str, i64);
 
 /// A subresource: its name, kind (group, version, kind; empty for that of the object) and verbs.
 pub(crate) type Subresource = (&'static str, [&'static str; 3], &'static [&'static str]);
 
-/// How a stored object becomes what a view shows, and back.
+/// Conversions between an object's stored form and its form in another API group.
 #[derive(Debug)]
 pub(crate) struct View {
     pub outward: fn(&mut Value),
@@ -109,7 +110,7 @@ pub(crate) struct View {
 }
 
 impl Kind {
-    /// What holds for most kinds, and for all custom ones.
+    /// Default properties and hooks for built-in kinds. All custom kinds use them unchanged.
     pub const USUAL: Self = Self {
         id: "",
         api: ("", "v1"),
@@ -154,7 +155,7 @@ impl Kind {
     };
 }
 
-/// Two kinds are the same if they are the same row.
+/// Kinds are compared by address.
 impl PartialEq for Kind {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self, other)

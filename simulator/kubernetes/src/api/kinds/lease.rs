@@ -1,4 +1,4 @@
-//! Leases.
+//! The Lease kind and its validation.
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::{
     object::Meta,
 };
 
-/// `leases`.
+/// The coordination.k8s.io/v1 Lease resource.
 pub static LEASES: Resource = Resource::built_in(&Kind {
     id: "leases.coordination.k8s.io",
     api: ("coordination.k8s.io", "v1"),

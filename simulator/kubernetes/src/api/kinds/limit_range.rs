@@ -1,4 +1,4 @@
-//! LimitRanges; what they do to pods and claims is in `admission`.
+//! The LimitRange kind. `admission` enforces it on pods and PVCs.
 
 use std::borrow::Cow::Borrowed;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::Kind;
 use crate::api::{Resource, metadata::fields};
 
-/// `limitranges`.
+/// The core/v1 LimitRange resource.
 pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
     id: "limitranges",
     names: ["limitranges", "limitrange", "LimitRange"],
@@ -17,7 +17,7 @@ pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
     ..Kind::USUAL
 });
 
-/// What is said for fields of a LimitRange that are not given.
+/// Defaults a LimitRange's container limits: `default` from `max`, and `defaultRequest` from `default` or `min`.
 fn default(range: &mut Value) {
     let limits = range["spec"]["limits"].as_array_mut();
     for limit in limits.into_iter().flatten() {

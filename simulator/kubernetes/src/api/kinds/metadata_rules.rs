@@ -1,7 +1,6 @@
-//! What makes `metadata` invalid, in every kind.
+//! Validates the `metadata` of any kind: labels, annotations, finalizers and owner references.
 //!
-//! Owns: labels, annotations, finalizers, owner references.
-//! Always holds: at most one owner is the controller.
+//! Invariants: at most one owner reference is the controller.
 
 use serde_json::Value;
 
@@ -88,13 +87,13 @@ fn check_owners(meta: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// Whether there is a version behind the group, and nothing behind that.
+/// Whether `api_version` has the form `version` or `group/version`, with a non-empty version.
 fn has_version(api_version: &str) -> bool {
     let version = api_version.split_once('/').map_or(api_version, |(_, it)| it);
     !version.is_empty() && !version.contains('/')
 }
 
-/// An owner as Go writes it: in the order of its struct.
+/// Formats an owner reference as JSON, with fields in the order of the Go struct.
 fn shown(owner: &Value) -> String {
     let order = ["apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion"];
     let fields = order.iter().filter_map(|field| {
@@ -108,7 +107,7 @@ fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<Cause>) {
     let finalizers = object.finalizers();
     for (index, finalizer) in finalizers.iter().enumerate() {
         check_key(finalizer, "metadata.finalizers", causes);
-        // Custom kinds and the core group differ only in how loudly they complain.
+        // Only the core group rejects unqualified finalizer names.
         let strict = r.group.is_empty();
         if strict && !finalizer.contains('/') && !STANDARD.contains(finalizer) {
             let why = "name is neither a standard finalizer name nor is it fully qualified";
@@ -123,7 +122,7 @@ fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// A key: a name, perhaps after a DNS name and a slash.
+/// Validates a qualified name: an optional DNS subdomain prefix and `/`, then a name.
 fn check_key(key: &str, at: &str, causes: &mut Vec<Cause>) {
     let (prefix, name) = match key.split_once('/') {
         Some((prefix, name)) => (Some(prefix), name),

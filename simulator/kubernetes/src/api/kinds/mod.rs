@@ -1,7 +1,4 @@
-//! The kinds of objects that are known from the start.
-//!
-//! Owns: the list of them, and the steps of a write that are alike for all.
-//! Always holds: what the server knows of one kind stands in its file alone.
+//! The built-in resource kinds, one per file, and the write steps that are common to all of them.
 
 mod claim;
 mod config_map;
@@ -57,7 +54,7 @@ macro_rules! built_ins {
 
             $(pub use super::$module::$name;)*
 
-            /// Every resource that is known from the start.
+            /// All built-in resources.
             pub static BUILT_INS: &[&Resource] = &[$(&$name),*];
         }
     };
@@ -96,7 +93,7 @@ built_ins! {
     definition::CUSTOM_RESOURCE_DEFINITIONS,
 }
 
-/// Gives a new object the state that only the server may set.
+/// Resets a new object's status and sets the fields that only the server may set.
 pub(super) fn begin(r: &Resource, object: &mut Value) {
     if r.status {
         fields(object).remove("status");
@@ -104,7 +101,7 @@ pub(super) fn begin(r: &Resource, object: &mut Value) {
     (r.rules.begin)(object);
 }
 
-/// Keeps what a write through this subresource may not touch.
+/// Restores from `live` the fields that a write to `subresource` must not change.
 pub(super) fn keep(
     r: &Resource,
     subresource: &str,
@@ -139,12 +136,12 @@ pub(super) fn keep(
     Ok(())
 }
 
-/// What is wrong with an object, whatever it was before.
+/// Returns an object's validation errors, without considering its previous state.
 pub(super) fn validate(r: &Resource, object: &Value) -> Vec<Cause> {
     [metadata_rules::validate(r, object), (r.rules.validate)(object)].concat()
 }
 
-/// Whether the part that `metadata.generation` counts is different.
+/// Whether the update changes fields that increment `metadata.generation`.
 pub(super) fn desired_state_changed(r: &Resource, object: &Value, live: &Value) -> bool {
     let counted = |name: &str| match name {
         "apiVersion" | "kind" | "metadata" => false,
@@ -158,7 +155,7 @@ pub(super) fn desired_state_changed(r: &Resource, object: &Value, live: &Value) 
     !fields(object).eq(fields(live))
 }
 
-/// Sets a field that is absent, null, or (for texts and numbers) Go's zero.
+/// Sets a field to `value` if it is absent, null or an empty string.
 fn fill(fields: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
     let absent = match fields.get(name) {
         None | Some(Value::Null) => true,
@@ -170,7 +167,7 @@ fn fill(fields: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
     }
 }
 
-/// The objects of a list field.
+/// Iterates mutably over the objects in the list field `name`.
 fn each<'a>(
     fields: &'a mut Map<String, Value>,
     name: &str,
@@ -179,7 +176,7 @@ fn each<'a>(
     list.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// A field that is an object, if it is there.
+/// Returns the field `name` mutably if it is an object.
 fn part<'a>(fields: &'a mut Map<String, Value>, name: &str) -> Option<&'a mut Map<String, Value>> {
     fields.get_mut(name).and_then(Value::as_object_mut)
 }

@@ -1,6 +1,4 @@
-//! Namespaces.
-//!
-//! Always holds: one that is to go stays until its objects are gone.
+//! The Namespace kind. A terminating namespace remains until its objects are deleted.
 
 use std::borrow::Cow::Borrowed;
 
@@ -17,7 +15,7 @@ use crate::{
     object::Meta,
 };
 
-/// `namespaces`.
+/// The core/v1 Namespace resource.
 pub static NAMESPACES: Resource = Resource::built_in(&Kind {
     id: "namespaces",
     names: ["namespaces", "namespace", "Namespace"],

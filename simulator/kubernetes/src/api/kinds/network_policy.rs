@@ -1,4 +1,4 @@
-//! NetworkPolicies; what they let through is the firewall's work.
+//! The NetworkPolicy kind and its defaults. The simulated firewall enforces the policies.
 
 use std::borrow::Cow::Borrowed;
 
@@ -13,7 +13,7 @@ use crate::{
     object::Meta,
 };
 
-/// `networkpolicies`.
+/// The networking.k8s.io/v1 NetworkPolicy resource.
 pub static NETWORK_POLICIES: Resource = Resource::built_in(&Kind {
     id: "networkpolicies.networking.k8s.io",
     api: ("networking.k8s.io", "v1"),

@@ -1,4 +1,4 @@
-//! Nodes.
+//! The Node kind and its table columns.
 
 use std::borrow::Cow::Borrowed;
 
@@ -14,7 +14,7 @@ use crate::{
     object::Meta,
 };
 
-/// `nodes`.
+/// The core/v1 Node resource.
 pub static NODES: Resource = Resource::built_in(&Kind {
     id: "nodes",
     names: ["nodes", "node", "Node"],

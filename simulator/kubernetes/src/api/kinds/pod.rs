@@ -1,8 +1,6 @@
-//! Pods.
+//! The Pod kind: admission, pod IPs, grace period, QoS class and quota usage.
 //!
-//! Owns: the service account, priority, tolerations of node failures, addresses, how long a pod gets to stop, and its
-//! quality of service.
-//! Always holds: a pod that was admitted names a service account that exists.
+//! Invariants: a pod is admitted only if its ServiceAccount exists.
 
 mod columns;
 pub(super) mod defaults;
@@ -28,7 +26,7 @@ use crate::{
     object::Meta,
 };
 
-/// `pods`.
+/// The core/v1 Pod resource.
 pub static PODS: Resource = Resource::built_in(&Kind {
     id: "pods",
     names: ["pods", "pod", "Pod"],
@@ -55,7 +53,7 @@ pub static PODS: Resource = Resource::built_in(&Kind {
     complete: |pod| tolerate_node_trouble(fields(&mut pod["spec"])),
     warn: warnings::of_pod,
     limits: Some(limits::check_pod),
-    uses,
+    uses: quota_usage,
     grace: Some(grace),
     selectable: &[
         "spec.nodeName",
@@ -72,11 +70,12 @@ pub static PODS: Resource = Resource::built_in(&Kind {
     ..Kind::USUAL
 });
 
-/// Taints of a node in trouble; a pod stays this many seconds unless it says otherwise.
+/// Taints of a not-ready or unreachable node, which pods tolerate for `DEFAULT_TOLERATION_SECONDS` by default.
 const NODE_TROUBLE: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const STAY_SECONDS: i64 = 300;
 
-/// Adds what admission adds.
+/// Runs mutating admission on a new pod: LimitRange defaults, ServiceAccount, priority, default tolerations and sidecar
+/// injection.
 fn admit(api: &mut ApiServer, pod: &mut Value) -> Result<(), ApiError> {
     let (namespace, name) = (pod.namespace().to_owned(), pod.name().to_owned());
     limits::fill_in(api, pod);
@@ -103,7 +102,7 @@ fn admit(api: &mut ApiServer, pod: &mut Value) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Lets a pod stay for a while on a node in trouble, unless it says otherwise.
+/// Adds the default tolerations for not-ready and unreachable nodes, unless the pod has its own.
 fn tolerate_node_trouble(spec: &mut Map<String, Value>) {
     let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
     let Value::Array(tolerations) = tolerations else {
@@ -124,8 +123,7 @@ fn tolerates(toleration: &Value, key: &str) -> bool {
     (text("key").is_empty() || text("key") == key) && matches!(text("effect"), "" | "NoExecute")
 }
 
-/// `podIP` decides, and the first of `podIPs` follows, as when a real server converts what it reads
-/// (`Convert_v1_PodStatus_To_core_PodStatus`).
+/// Makes `podIP` and `podIPs` consistent. `podIP` wins on a mismatch, as in `Convert_v1_PodStatus_To_core_PodStatus`.
 fn agree_on_addresses(pod: &mut Value) {
     if !pod["status"].is_object() {
         return;
@@ -145,7 +143,7 @@ fn agree_on_addresses(pod: &mut Value) {
     }
 }
 
-/// The quality-of-service class, from requests and limits of all containers.
+/// Returns a pod's QoS class, based on the requests and limits of all its containers.
 fn quality(spec: &Value) -> &'static str {
     let mut any = false;
     let mut guaranteed = true;
@@ -167,7 +165,7 @@ fn quality(spec: &Value) -> &'static str {
     }
 }
 
-/// What is wrong with the addresses that a status has.
+/// Validates the IP addresses in `status.podIPs`.
 fn validate_status(pod: &Value) -> Vec<Cause> {
     let addresses = pod["status"]["podIPs"].as_array().into_iter().flatten();
     let wrong = addresses.enumerate().filter_map(|(index, address)| {
@@ -180,7 +178,7 @@ fn validate_status(pod: &Value) -> Vec<Cause> {
     wrong.collect()
 }
 
-/// How long a pod gets to stop; nothing if there is nothing to stop.
+/// Returns a pod's deletion grace period in seconds, which is 0 if it is unscheduled or has terminated.
 fn grace(pod: &Value, asked: Option<i64>) -> i64 {
     let unbound = pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty);
     let ended = matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
@@ -192,7 +190,7 @@ fn grace(pod: &Value, asked: Option<i64>) -> i64 {
     if grace < 0 { 1 } else { grace }
 }
 
-fn uses(pod: &Value) -> Amounts {
+fn quota_usage(pod: &Value) -> Amounts {
     if matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed")) {
         return Amounts::new();
     }

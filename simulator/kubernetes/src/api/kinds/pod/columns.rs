@@ -1,7 +1,6 @@
-//! How the state of a pod is summed up in one word.
+//! The table columns of `kubectl get pods`.
 //!
-//! Always holds: a pod that is being deleted reads `Terminating`, unless its node is lost.
-//! Deliberately does not know: how a pod gets into a state.
+//! Invariants: a pod that is being deleted shows `Terminating`, unless its node is lost.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -81,7 +80,7 @@ fn summary(pod: &Value) -> String {
     reason
 }
 
-/// The summary while init containers have not all ended well.
+/// Returns the `Init:...` status text, or `None` if all init containers have succeeded.
 fn initializing(pod: &Value) -> Option<String> {
     let total = items(&pod["spec"]["initContainers"]).count();
     for (index, container) in items(&pod["status"]["initContainerStatuses"]).enumerate() {

@@ -1,8 +1,4 @@
-//! Defaults of pods and of pod templates.
-//!
-//! Owns: every default that a user sees in a pod.
-//! Always holds: applying the defaults twice changes nothing more.
-//! Deliberately does not know: what admission adds, which is in `pod`.
+//! Default values for pods and pod templates. Applying them is idempotent.
 
 use serde_json::{Map, Value, json};
 
@@ -10,7 +6,7 @@ use crate::api::kinds::{each, fields, fill, part};
 
 type Fields = Map<String, Value>;
 
-/// Defaults of a pod.
+/// Sets the default values of a pod.
 pub(super) fn pod(object: &mut Value) {
     let spec = fields(&mut object["spec"]);
     spec_defaults(spec);
@@ -30,7 +26,7 @@ pub(super) fn pod(object: &mut Value) {
     }
 }
 
-/// Defaults of a pod template.
+/// Sets the default values of a pod template.
 pub(crate) fn template(object: &mut Value) {
     spec_defaults(fields(&mut object["spec"]));
 }
@@ -165,7 +161,7 @@ mod tests {
             "volumes": [{"name": "v"}, {"name": "w", "configMap": {"name": "x"}}],
         }});
         super::pod(&mut pod);
-        // As answered by a real 1.34 server.
+        // Output of a real 1.34 API server.
         let expected = json!({"spec": {
             "volumes": [{"name": "v", "emptyDir": {}}, {"name": "w", "configMap": {"name": "x", "defaultMode": 420}}],
             "containers": [{

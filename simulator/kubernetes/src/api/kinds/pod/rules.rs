@@ -1,7 +1,4 @@
-//! What makes a pod or a pod template invalid.
-//!
-//! Owns: the checks on containers, volumes and policies, and what a pod may change.
-//! Always holds: causes come in the order in which a real server lists them.
+//! Validates pod specs and pod updates. Errors are listed in the same order as by a real API server.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +10,7 @@ const PORTS: std::ops::RangeInclusive<i64> = 1..=65535;
 const HANDLERS: [&str; 4] = ["exec", "httpGet", "tcpSocket", "grpc"];
 const CHANGEABLE: &str = "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
 
-/// Checks a pod spec at a path.
+/// Validates a pod spec. `at` is its field path in error messages.
 pub(crate) fn validate(spec: &Value, at: &str) -> Vec<Cause> {
     let mut causes = Vec::new();
     let volumes = volumes(spec, at, &mut causes);
@@ -110,7 +107,7 @@ fn check_container<'a>(
     }
 }
 
-/// Nothing may ask for more than it may have, nor for less than nothing.
+/// Checks that requests and limits are not negative, and that no request exceeds its limit.
 fn check_resources(resources: &Value, at: &str, causes: &mut Vec<Cause>) {
     let amount = |value: &Value| quantity::nanos(value.as_str()?);
     for kind in ["limits", "requests"] {
@@ -219,14 +216,14 @@ fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-/// A pod may change little of its spec.
+/// Validates a pod update. Only images, tolerations and `activeDeadlineSeconds` may change.
 pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<Cause> {
     let tolerations = check_tolerations(&pod["spec"], &live["spec"]);
     let others = (fixed_part(pod, live) != live["spec"]).then(|| check_fixed_part(pod, live));
     tolerations.into_iter().chain(others).collect()
 }
 
-/// Tolerations may be added, and last longer or shorter.
+/// Checks that an update only adds tolerations or changes their `tolerationSeconds`.
 fn check_tolerations(spec: &Value, live: &Value) -> Option<Cause> {
     let whom = |toleration: &Value| {
         let mut whom = toleration.clone();
@@ -251,7 +248,7 @@ fn check_fixed_part(pod: &Value, live: &Value) -> Cause {
     Cause::forbidden("spec", CHANGEABLE)
 }
 
-/// The new spec with everything that may change taken from the live pod.
+/// Returns the new spec with its mutable fields reset to the live pod's values, for comparison with the live spec.
 fn fixed_part(pod: &Value, live: &Value) -> Value {
     let mut spec = pod["spec"].clone();
     for list in ["containers", "initContainers"] {
@@ -269,7 +266,7 @@ fn fixed_part(pod: &Value, live: &Value) -> Value {
             crate::api::metadata::set(spec, field, before);
         }
     }
-    // Go writes an absent list and an empty one alike.
+    // Go treats an absent list and an empty one as equal.
     if let Some(spec) = spec.as_object_mut() {
         spec.retain(|field, value| {
             !(live["spec"].get(field).is_none() && *value == Value::Array(Vec::new()))
