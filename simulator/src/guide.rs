@@ -1,13 +1,12 @@
-//! Test your own `kube` operator here.
+//! How to test your own `kube` operator in the simulator.
 //!
-//! The simulated Kubernetes is not tied to the etcd operator. Any operator written with `kube` runs
-//! in it unmodified, if it takes its [`kube::Client`] from whoever starts it: the client's bytes
-//! travel over a simulated network, and its watches, caches and retries are the real ones. Time is
-//! virtual, so an hour of waiting costs nothing, and a seed gives the same run each time.
+//! The simulated Kubernetes is not tied to the etcd operator. Any operator written with `kube` runs in it unmodified,
+//! provided that it accepts a [`kube::Client`] from its caller. The client uses a simulated network, but its watches,
+//! caches and retries are the real code. Time is virtual, so waiting an hour costs nothing, and the same seed always
+//! gives the same run.
 //!
-//! What follows is a whole operator and its test. The operator keeps a copy of every ConfigMap that
-//! is labelled `mirror: please`. The test takes the API server away while the operator works, kills
-//! the operator, and damages what it made while nobody looks.
+//! The example below is a complete operator and its test. The operator keeps a copy of every ConfigMap labeled `mirror:
+//! please`. The test restarts the API server, kills the operator, and deletes the copy while the operator is down.
 //!
 //! ```
 //! use std::{sync::Arc, time::Duration};
@@ -22,12 +21,12 @@
 //! use serde_json::json;
 //! use simulator::{
 //!     determinism::simulate,
-//!     net::Death,
-//!     world::{Counter, SimWorld, WorldOptions},
+//!     net::KillMode,
+//!     world::{CallCounter, SimWorld, WorldOptions},
 //! };
 //! use tokio::time::{sleep, timeout};
 //!
-//! // The operator. Nothing in it knows that it is simulated.
+//! // The operator under test. It has no simulation-specific code.
 //! async fn operate(client: Client) {
 //!     let maps: Api<ConfigMap> = Api::default_namespaced(client.clone());
 //!     let wanted = watcher::Config::default().labels("mirror=please");
@@ -54,8 +53,8 @@
 //!     Ok(Action::await_change())
 //! }
 //!
-//! // Waits for what must become true, for at most five minutes of virtual time.
-//! async fn until_data(maps: &Api<ConfigMap>, name: &str, data: Option<&str>) {
+//! // Waits up to five minutes of virtual time for the ConfigMap to contain `data`.
+//! async fn wait_for_data(maps: &Api<ConfigMap>, name: &str, data: Option<&str>) {
 //!     let shows = async || {
 //!         let found = maps.get_opt(name).await.ok()??.data?;
 //!         found.get("k").cloned()
@@ -66,7 +65,7 @@
 //!         }
 //!     };
 //!     let limit = Duration::from_secs(300);
-//!     timeout(limit, becomes).await.expect("it becomes true");
+//!     timeout(limit, becomes).await.expect("the mirror converges");
 //! }
 //!
 //! fn run(seed: u64) -> u64 {
@@ -76,12 +75,12 @@
 //!         let world = sim.world.clone();
 //!         let net = Arc::clone(world.net());
 //!
-//!         // Each process has a host of its own: what it spawned and opened ends with the host.
+//!         // Each process gets its own host. Killing the host ends its tasks and connections.
 //!         let host = net.add_host("mirror").unwrap();
 //!         let start_operator = || {
 //!             let world = world.clone();
 //!             let process = async move {
-//!                 let client = world.kube_client(host, "mirror", &Counter::default());
+//!                 let client = world.kube_client(host, "mirror", &CallCounter::default());
 //!                 operate(client).await;
 //!             };
 //!             net.spawn(host, Box::pin(process));
@@ -90,58 +89,58 @@
 //!
 //!         let user = net.add_host("user").unwrap();
 //!         let maps: Api<ConfigMap> =
-//!             Api::default_namespaced(world.kube_client(user, "user", &Counter::default()));
+//!             Api::default_namespaced(world.kube_client(user, "user", &CallCounter::default()));
 //!         let map = json!({
 //!             "metadata": {"name": "a", "labels": {"mirror": "please"}}, "data": {"k": "1"},
 //!         });
 //!         let map: ConfigMap = serde_json::from_value(map).unwrap();
 //!         maps.create(&PostParams::default(), &map).await.unwrap();
-//!         until_data(&maps, "a-mirror", Some("1")).await;
+//!         wait_for_data(&maps, "a-mirror", Some("1")).await;
 //!
-//!         // The API server dies while the operator watches, and comes back.
-//!         net.kill(world.api_host(), Death::Process);
+//!         // Kill and restart the API server while the operator is watching.
+//!         net.kill(world.api_host(), KillMode::Process);
 //!         sleep(Duration::from_secs(60)).await;
 //!         world.start_api_server().await.unwrap();
 //!         let patch = Patch::Merge(json!({"data": {"k": "2"}}));
 //!         maps.patch("a", &PatchParams::default(), &patch).await.unwrap();
-//!         until_data(&maps, "a-mirror", Some("2")).await;
+//!         wait_for_data(&maps, "a-mirror", Some("2")).await;
 //!
-//!         // Somebody deletes the copy while the operator is dead. The next one makes it again.
-//!         net.kill(host, Death::Process);
+//!         // Delete the copy while the operator is down. The restarted operator recreates it.
+//!         net.kill(host, KillMode::Process);
 //!         maps.delete("a-mirror", &DeleteParams::default()).await.unwrap();
 //!         start_operator();
-//!         until_data(&maps, "a-mirror", Some("2")).await;
+//!         wait_for_data(&maps, "a-mirror", Some("2")).await;
 //!
-//!         // The simulated garbage collector takes the copy with its owner.
+//!         // The simulated garbage collector deletes the copy along with its owner.
 //!         maps.delete("a", &DeleteParams::default()).await.unwrap();
-//!         until_data(&maps, "a-mirror", None).await;
+//!         wait_for_data(&maps, "a-mirror", None).await;
 //!         simulation.trace.hash()
 //!     })
 //!     .unwrap()
 //! }
 //!
-//! // The same seed, the same run, to the last packet: a failure can be looked at again.
+//! // The same seed gives an identical run, so any failure can be reproduced.
 //! assert_eq!(run(1), run(1));
 //! assert_ne!(run(1), run(2));
 //! ```
 //!
-//! # What there is
-//! - **Kinds of your own**: create a `CustomResourceDefinition` first, as an administrator would;
-//!   its schema, defaults, CEL rules, `status` and `scale` count from then on.
-//! - **Faults**: [`Net`](crate::net::Net) kills, freezes and cuts off hosts.
-//!   [`World::start_stale_api_server`](crate::world::World::start_stale_api_server) is a server that
-//!   has stopped to learn, [`World::set_power`](crate::world::World::set_power) takes nodes,
-//!   [`ApiServer::compact`](crate::kubernetes::api::ApiServer::compact) forgets history so that
-//!   watches have to start again.
-//! - **What happened**: every request, fault and change is a line of the
-//!   [`Trace`](crate::trace::Trace).
-//! - **Pods**: StatefulSets, scheduling, volumes, probes and DNS work. What runs in a container is
-//!   up to [`Images`](crate::runtime::Images); the one that is here knows etcd.
+//! # Features
 //!
-//! # How far it can be trusted
-//! It is compared with a real API server, request by request (`tests/kubernetes`), and with real
-//! etcd (`tests/etcd`). What is not modelled is refused with `501 not modelled`; see
-//! [`kubernetes`](crate::kubernetes).
+//! - **Custom resources**: create a `CustomResourceDefinition` first. Its schema, defaults, CEL rules, and `status` and
+//!   `scale` subresources then apply.
+//! - **Faults**: [`Net`](crate::net::Net) kills, pauses and partitions hosts.
+//!   [`World::start_stale_api_server`](crate::world::World::start_stale_api_server) starts an API server that serves
+//!   stale data, [`World::set_power`](crate::world::World::set_power) powers nodes off, and
+//!   [`ApiServer::compact`](crate::kubernetes::api::ApiServer::compact) discards history so that watches must relist.
+//! - **Tracing**: every request, fault and state change is a line of the [`Trace`](crate::trace::Trace).
+//! - **Pods**: StatefulSets, scheduling, volumes, probes and DNS are simulated. An [`Images`](crate::runtime::Images)
+//!   implementation decides what runs in a container; the built-in one provides etcd.
 //!
-//! # Without a test
-//! `simulator serve` is the same world in real time, for kubectl and for operators in any language.
+//! # Fidelity
+//!
+//! The simulator is compared request by request with a real API server (`tests/kubernetes`) and with real etcd
+//! (`tests/etcd`). Unsupported requests fail with `501 not modelled`; see [`kubernetes`](crate::kubernetes).
+//!
+//! # Interactive use
+//!
+//! `simulator serve` runs the same cluster in real time, for kubectl and for operators in any language.

@@ -1,13 +1,10 @@
-//! A simulated Kubernetes and a simulated etcd, in virtual or in real time.
+//! A simulated Kubernetes and a simulated etcd, in virtual or real time.
 //!
-//! Owns: the assembly of both, and of an operator, into one world; the packages in `net/`, `etcd/` and
-//! `kubernetes/` are the parts.
-//! Always holds: the state machines have no IO, no async and no clock of their own; they take a
-//! request and the time, and return answers and effects. Only the thin shells touch a socket. None of the
-//! parts knows the operator.
-//! Deliberately does not know: what a scenario is, what must hold.
+//! This crate assembles the packages in `net/`, `etcd/` and `kubernetes/`, together with an operator, into one
+//! simulated world. To test your own operator in it, see [`guide`].
 //!
-//! To test an operator of your own in it, read [`guide`].
+//! Invariants: the state machines have no I/O, async code or clock. They take a request and the time, and return
+//! responses and effects; only thin wrappers use sockets. None of the three packages depends on the operator.
 
 pub mod guide;
 pub mod runtime;

@@ -1,7 +1,4 @@
-//! The simulator's command line.
-//!
-//! Owns: flags and exit codes.
-//! Deliberately does not know: what is served.
+//! The `simulator` command-line interface.
 
 use std::{fmt::Display, io, net::SocketAddr, path::PathBuf, process::ExitCode};
 
@@ -12,7 +9,7 @@ use simulator::{
 };
 use tokio::runtime::{Builder, Runtime};
 
-/// A simulated Kubernetes with simulated etcd in its pods.
+/// A simulated Kubernetes cluster whose pods run simulated etcd.
 #[derive(Parser)]
 #[command(name = "simulator", version)]
 struct Cli {
@@ -22,43 +19,43 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a world in real time, for kubectl and for operators.
+    /// Run a simulated Kubernetes cluster in real time, for use with kubectl and operators.
     Serve(Serve),
-    /// Run one simulated etcd member in real time, with etcd's own flags and variables. What it
-    /// stores ends with it.
+    /// Run one simulated etcd member in real time, configured with etcd's flags and environment variables. Its data is
+    /// lost on exit.
     Etcd(Member),
 }
 
 #[derive(Args)]
 struct Member {
-    /// Which etcd it is, for example 3.6.16.
+    /// The etcd version to simulate, for example 3.6.16.
     version: Version,
-    /// Flags of etcd.
+    /// Command-line flags to pass to etcd.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     flags: Vec<String>,
 }
 
 #[derive(Args)]
 struct Serve {
-    /// Where the API server listens.
+    /// The address on which the API server listens.
     #[arg(long, default_value = "127.0.0.1:6443", value_name = "ADDRESS")]
     listen: SocketAddr,
-    /// The kubeconfig to write; it is removed at the end.
+    /// The kubeconfig file to write. It is removed on exit.
     #[arg(long, default_value = "simulator.kubeconfig", value_name = "PATH")]
     kubeconfig: PathBuf,
-    /// A hosts file to keep, with the names of pods and Services, for operators that ask members by name.
+    /// A hosts file to keep updated with pod and Service names, for operators that connect to members by name.
     #[arg(long, value_name = "PATH")]
     hosts: Option<PathBuf>,
     /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     nodes: u16,
-    /// An etcd cluster beside it, as SIZE or SIZE@VERSION; give it several times for several.
+    /// Also run a standalone etcd cluster, given as SIZE or SIZE@VERSION. Can be repeated.
     #[arg(long, value_name = "SIZE[@VERSION]")]
     etcd: Vec<ClusterSpec>,
-    /// The root of all randomness.
+    /// The seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Print everything that happens.
+    /// Print every request, fault and state change.
     #[arg(long, short)]
     verbose: bool,
 }

@@ -1,7 +1,7 @@
-//! The simulated store answers as another server does: `tests/s3/recorded.txt` has what moto 5.2.5 said.
+//! Compares the simulated S3 server with the responses of moto 5.2.5, recorded in `tests/s3/recorded.txt`.
 //!
-//! To record anew, start a server that has an empty bucket named `backups`, and name its address:
-//! `RECORD=127.0.0.1:5000 cargo test -p simulator --test s3`.
+//! To record them again, start a server with an empty bucket named `backups` and run `RECORD=127.0.0.1:5000 cargo test
+//! -p simulator --test s3`.
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Uri, header::RANGE};
@@ -14,10 +14,10 @@ use tokio::net::TcpStream;
 
 const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/s3/recorded.txt");
 
-/// Method, path, range and body.
+/// An S3 request as (method, path, `Range` header, body).
 type Ask = (&'static str, &'static str, &'static str, &'static str);
 
-/// What backups ask for, and some mistakes. `UPLOAD` stands for the upload that was begun last.
+/// The requests that backups make, and some invalid ones. `UPLOAD` is replaced by the latest upload ID.
 const ASKED: [Ask; 20] = [
     ("PUT", "/backups/a/b/1.db", "", "hello world"),
     ("PUT", "/backups/a/b/1.json", "", "{}"),
@@ -41,7 +41,7 @@ const ASKED: [Ask; 20] = [
     ("GET", "/backups?list-type=2&prefix=a", "", ""),
 ];
 
-/// What a client goes by: status, content, and what XML says of keys, sizes and mistakes.
+/// Summarizes a response as its status and either its body or the XML error code, keys, sizes and truncation flag.
 fn gist(status: u16, body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
     let between = |tag: &str| {
@@ -116,9 +116,9 @@ async fn the_simulated_store_answers_as_another_server_does() {
         told += &line(ask, &gist(status, &body));
     }
     if server.is_some() {
-        std::fs::write(RECORDED, told).expect("to write what was said");
+        std::fs::write(RECORDED, told).expect("the recording is writable");
         return;
     }
-    let recorded = std::fs::read_to_string(RECORDED).expect("what was said");
+    let recorded = std::fs::read_to_string(RECORDED).expect("the recording is readable");
     assert_eq!(told, recorded);
 }

@@ -1,8 +1,8 @@
-//! The wall around the simulator: its parts can be used without the operator.
+//! Checks that the simulator's packages do not depend on the operator.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-/// Packages that use nothing of this repository but each other.
+/// The packages that may depend only on each other within this repository.
 const PARTS: [&str; 4] =
     ["operator/database", "simulator/net", "simulator/etcd", "simulator/kubernetes"];
 

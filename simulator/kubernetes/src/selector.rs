@@ -1,8 +1,6 @@
-//! Label selectors as objects carry them.
+//! Matches labels against structured label selectors (not the string form in query parameters).
 //!
-//! Owns: whether a set of labels is selected.
-//! Always holds: an empty selector selects everything, an absent one nothing.
-//! Deliberately does not know: the text form that requests carry.
+//! An empty selector selects everything; a missing one selects nothing.
 
 use serde_json::Value;
 
@@ -18,13 +16,13 @@ pub fn selects(selector: &Value, labels: &Value) -> bool {
             .is_none_or(|list| list.iter().all(|entry| expression_holds(entry, labels)))
 }
 
-/// Whether `labels` carry every pair of `wanted`, the simple selector of a Service.
+/// Whether `labels` contains every key-value pair of `wanted`, such as a Service's selector.
 #[must_use]
 pub fn matches_all(wanted: &Value, labels: &Value) -> bool {
     wanted.as_object().is_none_or(|pairs| pairs.iter().all(|(key, value)| labels[key] == *value))
 }
 
-/// One entry of `matchExpressions`, of label selectors and of node selectors alike.
+/// Whether `labels` satisfies one `matchExpressions` entry of a label selector or node selector.
 #[must_use]
 pub fn expression_holds(expression: &Value, labels: &Value) -> bool {
     let found = labels[expression["key"].as_str().unwrap_or_default()].as_str();

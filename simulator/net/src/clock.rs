@@ -1,14 +1,11 @@
-//! Wall-clock time of a simulated world.
-//!
-//! Owns: the mapping between tokio's clock (virtual or real) and calendar time.
-//! Always holds: calendar time moves exactly as tokio's clock does.
+//! The wall clock of a simulated world, which advances exactly as tokio's clock (virtual or real) does.
 
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
-/// Calendar time derived from tokio's clock.
+/// Wall-clock time derived from tokio's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     epoch: Timestamp,
@@ -16,25 +13,25 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that reads `epoch` now. Call it inside the runtime whose clock it follows.
+    /// Creates a clock whose current time is `epoch`. Call it inside the tokio runtime that it should follow.
     #[must_use]
     pub fn starting_at(epoch: Timestamp) -> Self {
         Self { epoch, start: Instant::now() }
     }
 
-    /// The calendar time now.
+    /// Returns the current wall-clock time.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.epoch + SignedDuration::try_from(self.elapsed()).unwrap_or(SignedDuration::MAX)
     }
 
-    /// Time since the world began.
+    /// Returns the time since the clock was created.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 
-    /// The instant at which this clock will read `at`; the start of the world for times before it.
+    /// Converts `at` to a tokio `Instant`. Times before the clock's start map to the start.
     #[must_use]
     pub fn instant_of(&self, at: Timestamp) -> Instant {
         let since = at.duration_since(self.epoch);

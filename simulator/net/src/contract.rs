@@ -1,6 +1,6 @@
-//! What every network promises; each case runs on both.
+//! Contract tests for [`Net`]. Each case runs on both the simulated and the loopback network.
 //!
-//! Owns: the cases. They wait for conditions and short times only, as one arm runs in real time.
+//! The loopback network runs in real time, so cases must keep their waits short.
 
 use std::{future::Future, io::ErrorKind, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -31,7 +31,7 @@ fn on_loopback<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
     });
 }
 
-/// Listens on a host and sends back what it gets, also on the same connection again and again.
+/// Starts a TCP echo server on `host` and waits until it listens.
 async fn echo_on(net: &AnyNet, host: HostId) {
     let (ready, mut is_ready) = mpsc::unbounded_channel();
     let listening = Arc::clone(net);
@@ -75,7 +75,7 @@ async fn ask(stream: &mut Stream, text: &str) -> std::io::Result<String> {
     Ok(String::from_utf8(answer).unwrap())
 }
 
-async fn bytes_go_there_and_back(net: AnyNet) {
+async fn bytes_make_a_round_trip(net: AnyNet) {
     let (_, _, mut stream) = pair(&net).await;
     assert_eq!(ask(&mut stream, "hello").await.unwrap(), "hello");
     assert_eq!(ask(&mut stream, "again").await.unwrap(), "again");
@@ -89,7 +89,7 @@ async fn megabytes_arrive_whole(net: AnyNet) {
     let (written, read) = tokio::join!(writer.write_all(&sent), reader.read_exact(&mut received));
     written.unwrap();
     read.unwrap();
-    assert!(received == sent, "bytes changed on their way");
+    assert!(received == sent, "the data was corrupted in transit");
 }
 
 async fn a_reader_that_is_late_gets_everything(net: AnyNet) {
@@ -125,13 +125,13 @@ async fn a_host_reaches_itself(net: AnyNet) {
     assert_eq!(ask(&mut by_address, "me").await.unwrap(), "me");
 }
 
-async fn a_port_that_nobody_listens_on_refuses(net: AnyNet) {
+async fn a_closed_port_refuses_connections(net: AnyNet) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let refused = timeout(SOON, dial(&net, client, server)).await.unwrap();
     assert_eq!(refused.err().unwrap().kind(), ErrorKind::ConnectionRefused);
 }
 
-async fn a_port_that_is_taken_says_so(net: AnyNet) {
+async fn binding_a_used_port_fails(net: AnyNet) {
     let host = net.add_host("host").unwrap();
     let _first = net.bind(host, PORT).await.unwrap();
     let second = net.bind(host, PORT).await;
@@ -158,7 +158,7 @@ async fn writing_to_a_closed_stream_fails_in_the_end(net: AnyNet) {
             sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(SOON, writes).await.expect("no error although nobody reads");
+    timeout(SOON, writes).await.expect("writes to a closed connection never failed");
 }
 
 async fn a_killed_process_resets_its_peers_and_refuses(net: AnyNet) {
@@ -176,8 +176,14 @@ async fn a_lost_node_is_silent(net: AnyNet) {
     let (client, server, mut stream) = pair(&net).await;
     net.kill(server, Death::Node);
     let mut buffer = [0; 1];
-    assert!(timeout(A_WHILE, stream.read(&mut buffer)).await.is_err(), "the peer heard of it");
-    assert!(timeout(A_WHILE, dial(&net, client, server)).await.is_err(), "somebody answered");
+    assert!(
+        timeout(A_WHILE, stream.read(&mut buffer)).await.is_err(),
+        "the client noticed the node loss"
+    );
+    assert!(
+        timeout(A_WHILE, dial(&net, client, server)).await.is_err(),
+        "the lost node responded to a connection attempt"
+    );
 }
 
 async fn a_killed_host_runs_again(net: AnyNet) {
@@ -192,7 +198,7 @@ async fn a_killed_host_runs_again(net: AnyNet) {
     }
 }
 
-async fn what_ran_on_a_killed_host_has_ended(net: AnyNet) {
+async fn killing_a_host_aborts_its_tasks(net: AnyNet) {
     let host = net.add_host("host").unwrap();
     let (beat, mut beats) = mpsc::unbounded_channel();
     let heart = async move {
@@ -203,7 +209,11 @@ async fn what_ran_on_a_killed_host_has_ended(net: AnyNet) {
     net.spawn(host, Box::pin(heart));
     beats.recv().await.unwrap();
     net.kill(host, Death::Process);
-    while timeout(SOON, beats.recv()).await.expect("still beating or never dropped").is_some() {}
+    while timeout(SOON, beats.recv())
+        .await
+        .expect("the task is still running or was never dropped")
+        .is_some()
+    {}
 }
 
 async fn a_paused_host_accepts_but_does_not_answer(net: AnyNet) {
@@ -220,7 +230,7 @@ async fn a_paused_host_accepts_but_does_not_answer(net: AnyNet) {
     assert_eq!(&answer, b"other");
 }
 
-async fn a_cut_parks_what_is_sent_until_it_heals(net: AnyNet) {
+async fn a_partition_delays_data_until_healed(net: AnyNet) {
     for to_server in [true, false] {
         let (client, server, mut stream) = pair(&net).await;
         let (from, to) = if to_server { (client, server) } else { (server, client) };
@@ -233,7 +243,7 @@ async fn a_cut_parks_what_is_sent_until_it_heals(net: AnyNet) {
     }
 }
 
-async fn a_dial_through_a_cut_waits_until_it_heals(net: AnyNet) {
+async fn a_partition_delays_connects_until_healed(net: AnyNet) {
     for to_server in [true, false] {
         let (client, server, _) = pair(&net).await;
         let (from, to) = if to_server { (client, server) } else { (server, client) };
@@ -248,7 +258,7 @@ async fn a_dial_through_a_cut_waits_until_it_heals(net: AnyNet) {
 
 async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: AnyNet) {
     let (client, server, _) = pair(&net).await;
-    // What it sends last may arrive together with its call, or later.
+    // The client's RST may arrive together with its SYN, or later.
     for _ in 0..50 {
         let mut dialling = net.connect(client, SocketAddr::new(net.ip(server), PORT));
         tokio::select! {
@@ -263,7 +273,7 @@ async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: AnyNet) {
     echo_on(&net, server).await;
 }
 
-async fn a_cut_of_one_pair_leaves_others_alone(net: AnyNet) {
+async fn a_partition_does_not_affect_other_hosts(net: AnyNet) {
     let (client, server, _) = pair(&net).await;
     let bystander = net.add_host("bystander").unwrap();
     net.cut(client, server);
@@ -297,23 +307,23 @@ async fn a_new_host_on_an_old_address_answers(net: AnyNet) {
     }
 }
 
-async fn what_hinders_is_known(net: AnyNet) {
+async fn active_faults_are_reported(net: AnyNet) {
     let (one, other) = (net.add_host("one").unwrap(), net.add_host("other").unwrap());
     assert!(net.is_whole());
     net.cut(other, one);
-    assert!(!net.is_whole(), "after a cut");
+    assert!(!net.is_whole(), "after a partition");
     net.heal(other, one);
-    assert!(net.is_whole(), "after it healed");
+    assert!(net.is_whole(), "after the partition healed");
     net.pause(other);
-    assert!(!net.is_whole(), "while one is frozen");
+    assert!(!net.is_whole(), "while a host is paused");
     net.resume(other);
     net.kill(other, Death::Node);
-    assert!(!net.is_whole(), "after a machine was lost");
+    assert!(!net.is_whole(), "after a node was lost");
     net.remove_host(other);
-    assert!(net.is_whole(), "what is gone hinders nobody");
+    assert!(net.is_whole(), "a removed host must not count as a fault");
 }
 
-/// Only the simulated network can be slow, and be asked who would answer.
+/// Only the simulated network can add latency and report reachability.
 #[test]
 fn who_answers_is_known() {
     simulate(1, async |simulation| {
@@ -333,7 +343,7 @@ fn who_answers_is_known() {
         net.kill(other, Death::Node);
         assert_eq!(seen(), (false, false));
         net.remove_host(other);
-        assert!(net.is_whole(), "what is gone hinders nobody");
+        assert!(net.is_whole(), "a removed host must not count as a fault");
     })
     .unwrap();
 }
@@ -350,25 +360,25 @@ macro_rules! both {
 }
 
 both!(
-    bytes_go_there_and_back,
+    bytes_make_a_round_trip,
     megabytes_arrive_whole,
     a_reader_that_is_late_gets_everything,
     the_listener_sees_the_caller_s_address,
     a_host_reaches_itself,
-    a_port_that_nobody_listens_on_refuses,
-    a_port_that_is_taken_says_so,
+    a_closed_port_refuses_connections,
+    binding_a_used_port_fails,
     the_end_of_a_stream_is_seen,
     writing_to_a_closed_stream_fails_in_the_end,
     a_killed_process_resets_its_peers_and_refuses,
     a_lost_node_is_silent,
     a_killed_host_runs_again,
-    what_ran_on_a_killed_host_has_ended,
+    killing_a_host_aborts_its_tasks,
     a_paused_host_accepts_but_does_not_answer,
-    a_cut_parks_what_is_sent_until_it_heals,
-    a_dial_through_a_cut_waits_until_it_heals,
+    a_partition_delays_data_until_healed,
+    a_partition_delays_connects_until_healed,
     a_caller_that_dies_while_it_dials_leaves_the_port_free,
-    a_cut_of_one_pair_leaves_others_alone,
+    a_partition_does_not_affect_other_hosts,
     a_removed_host_gives_its_address_back,
     a_new_host_on_an_old_address_answers,
-    what_hinders_is_known,
+    active_faults_are_reported,
 );

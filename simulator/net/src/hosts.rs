@@ -1,9 +1,7 @@
-//! Which hosts exist, which boot each is in, and what runs on them.
+//! The host table used by both networks: IDs, addresses, boots, pause state and root tasks.
 //!
-//! Owns: host numbers, addresses, boots, freezes, and the root tasks of every host.
-//! Always holds: a host number is never used twice; an address that was given back is given out
-//! again only after all others; what belongs to a past boot is never polled again.
-//! Deliberately does not know: how bytes travel; both networks use it.
+//! Invariants: host IDs are never reused. A released address is reused only after all other free ones. Tasks of an
+//! earlier boot are never polled again.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -20,21 +18,21 @@ use tokio::task::AbortHandle;
 
 use super::{BoxFuture, HostId};
 
-/// One life of a host, from its start to its death.
+/// One incarnation of a host, from its start until it is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Boot {
     pub(super) host: HostId,
     pub(super) number: u32,
 }
 
-/// What a task of some boot may do right now.
+/// Whether the tasks and sockets of a [`Boot`] may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Gate {
-    /// Go on.
+    /// The host is running.
     Open,
-    /// The host is frozen: wait, the waker is kept.
+    /// The host is paused. The task is woken when the host resumes.
     Frozen,
-    /// The boot is over.
+    /// The host was killed since this boot started.
     Dead,
 }
 
@@ -55,7 +53,7 @@ struct Table {
     frozen: BTreeSet<HostId>,
 }
 
-/// The hosts of one network; a clone is another handle on the same ones.
+/// The hosts of one network. Clones share the same table.
 #[derive(Clone)]
 pub(super) struct Hosts(Arc<Mutex<Table>>);
 
@@ -92,7 +90,7 @@ impl Hosts {
         Ok(id)
     }
 
-    /// Forgets the host and gives its address back. The host must have ended before.
+    /// Marks the host as removed and releases its address. The host must already have been killed.
     pub(super) fn remove(&self, id: HostId) {
         let mut table = self.0.lock();
         if let Some(host) = table.hosts.get_mut(&id)
@@ -117,17 +115,17 @@ impl Hosts {
         self.0.lock().host(id).name.clone()
     }
 
-    /// The host that has the address now.
+    /// Returns the host that currently has the address `ip`.
     pub(super) fn owner(&self, ip: Ipv4Addr) -> Option<HostId> {
         self.0.lock().by_address.get(&ip).copied()
     }
 
-    /// The boot that the host is in.
+    /// Returns the host's current boot.
     pub(super) fn boot(&self, id: HostId) -> Boot {
         Boot { host: id, number: self.0.lock().host(id).boot }
     }
 
-    /// Ends the present boot: everything that belongs to it is dead from now on.
+    /// Ends the host's current boot and aborts its root tasks.
     pub(super) fn end_boot(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();
@@ -136,7 +134,7 @@ impl Hosts {
             host.boot += 1;
             (std::mem::take(&mut host.roots), std::mem::take(&mut host.waiting))
         };
-        // Both may run code of the tasks that they concern, so the lock is free by now.
+        // Aborting and waking may run task code, so the lock must be released first.
         roots.iter().for_each(AbortHandle::abort);
         waiting.into_iter().for_each(Waker::wake);
     }
@@ -163,7 +161,7 @@ impl Hosts {
         self.0.lock().frozen.contains(&id)
     }
 
-    /// May something of this boot run? When the host is frozen, `context` is woken at its end.
+    /// Returns whether tasks of `boot` may run. If the host is paused, `context` is woken when it resumes.
     pub(super) fn gate(&self, boot: Boot, context: &Context<'_>) -> Gate {
         let mut table = self.0.lock();
         let frozen = table.frozen.contains(&boot.host);
@@ -180,12 +178,12 @@ impl Hosts {
         Gate::Frozen
     }
 
-    /// Wraps a task so that it runs only while its boot lives and is not frozen.
+    /// Wraps a task so that it suspends while the host is paused, and ends when `boot` does.
     pub(super) fn root(&self, boot: Boot, task: BoxFuture<()>) -> Root {
         Root { hosts: self.clone(), boot, task }
     }
 
-    /// Remembers a spawned root task of the host, to end it when the host dies.
+    /// Registers a spawned task so that it is aborted when the host is killed.
     pub(super) fn keep(&self, id: HostId, task: AbortHandle) {
         let mut table = self.0.lock();
         let roots = &mut table.host_mut(id).roots;
@@ -208,7 +206,7 @@ impl Table {
     }
 }
 
-/// A task spawned on a host.
+/// A task spawned directly on a host. It runs only while that host is alive and not paused.
 pub(super) struct Root {
     hosts: Hosts,
     boot: Boot,

@@ -1,8 +1,9 @@
-//! A network and a clock, simulated or real, and runs that follow from a seed.
+//! The network, clock and trace of a simulated world, and the deterministic runtime that drives them.
 //!
-//! Owns: the network seam, through which everything goes that leaves a simulated host: the [`Net`] trait, host handles,
-//! and name resolution's shape. The clock, the trace, and what makes a run deterministic.
-//! Always holds: a stream belongs to the host that opened it; what a host spawned dies with it.
+//! All traffic between hosts goes through the [`Net`] trait, implemented by [`SimNet`] (simulated) and [`LoopbackNet`]
+//! (real TCP).
+//!
+//! Invariants: killing a host ends the streams that it opened and the tasks that it spawned.
 
 pub mod clock;
 #[cfg(test)]
@@ -30,13 +31,13 @@ pub use real_time::in_real_time;
 pub use sim::{Latency, Leftover, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};
 
-/// Bytes that a link of 1 Gbit/s carries in a second.
+/// 1 Gbit/s, in bytes per second.
 pub const GIGABIT: u64 = 125_000_000;
 
 /// A boxed future that a [`Net`] can move between tasks.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// The next connection of a [`Listener`], and who is calling.
+/// The future returned by [`Listener::accept`]. Yields the connection and the peer's address.
 pub type Accepting<'a> =
     Pin<Box<dyn Future<Output = io::Result<(Stream, SocketAddr)>> + Send + 'a>>;
 
@@ -44,33 +45,33 @@ pub type Accepting<'a> =
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub u32);
 
-/// How a host goes away.
+/// The way in which a host is killed, which determines what its peers see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Death {
-    /// The process was killed: its kernel answers peers with RST, new dials are refused.
+    /// The process is killed: peers get a RST, and new connections are refused.
     Process,
-    /// The machine is gone: silence, dials time out.
+    /// The machine is lost: peers get no response, and new connections time out.
     Node,
 }
 
-/// A bound port.
+/// A listening TCP socket.
 pub trait Listener: Send {
-    /// Waits for the next connection and tells who is calling.
+    /// Waits for the next connection and returns it with the peer's address.
     fn accept(&mut self) -> Accepting<'_>;
 }
 
-/// A network of hosts.
+/// A network of hosts, with fault injection.
 pub trait Net: Send + Sync {
-    /// Adds a host and gives it an address. `name` is for the trace only.
+    /// Adds a host and assigns it an address. `name` is used only in the trace.
     ///
     /// # Errors
-    /// When there is no free address.
+    /// If no address is free.
     fn add_host(&self, name: &str) -> io::Result<HostId>;
 
-    /// Kills the host if it lives, and gives its address back.
+    /// Kills the host if it is running, and releases its address.
     fn remove_host(&self, host: HostId);
 
-    /// The host's address.
+    /// Returns the host's IP address.
     fn ip(&self, host: HostId) -> IpAddr;
 
     /// Listens on a port of the host.
@@ -79,62 +80,59 @@ pub trait Net: Send + Sync {
     /// Opens a connection from a host.
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>>;
 
-    /// Runs a task on the host; it ends when the host dies.
+    /// Spawns a task on the host. The task is aborted when the host is killed.
     fn spawn(&self, host: HostId, task: BoxFuture<()>);
 
-    /// Ends every task and connection of the host at once. The host can be used again:
-    /// what is spawned on it afterwards is its next boot.
+    /// Immediately ends all tasks and connections of the host. Spawning on it afterwards starts its next boot.
     fn kill(&self, host: HostId, death: Death);
 
-    /// Freezes a host (`SIGSTOP`): its kernel accepts, its processes do not answer.
+    /// Pauses a host like `SIGSTOP`: its kernel still accepts connections, but its tasks do not run.
     fn pause(&self, host: HostId);
 
-    /// Ends a freeze.
+    /// Resumes a host paused by [`Net::pause`].
     fn resume(&self, host: HostId);
 
-    /// Parks all packets from one host to another until [`Net::heal`].
+    /// Starts a one-way partition: holds all packets from `from` to `to` until [`Net::heal`].
     fn cut(&self, from: HostId, to: HostId);
 
-    /// Ends a cut; parked packets are delivered as TCP would retransmit them.
+    /// Ends a one-way partition. Held packets are delivered when TCP would retransmit them.
     fn heal(&self, from: HostId, to: HostId);
 
-    /// Lets connections be opened only where this says so; others get no answer. A network that cannot lets all
-    /// through.
+    /// Installs a filter for new connections; rejected attempts get no response. The default implementation allows all
+    /// connections.
     fn set_guard(&self, _guard: Guard) {}
 
-    /// How many bytes a connection carries in a second. Only who copies a large database asks.
+    /// Returns the bandwidth of a connection in bytes per second. Used only to time copies of a large database.
     fn bandwidth(&self) -> u64 {
         GIGABIT
     }
 
-    /// Tells whether nobody will hinder anybody until the opposite is said. Whoever only asks others whether they are
-    /// still there may spare himself the question meanwhile. What goes wrong within five seconds of the end may be
-    /// noticed so much later.
+    /// Declares whether a fault-free period is in progress, during which hosts may skip heartbeats to save simulation
+    /// work. A fault within five seconds after the period may be detected up to that much later.
     fn rest(&self, _rests: bool) {}
 
-    /// Whether nobody will hinder anybody for now.
+    /// Whether a fault-free period was declared with [`Net::rest`].
     fn is_at_rest(&self) -> bool {
         false
     }
 
-    /// Whether it has been asked for nothing that hinders anybody: no cut, no slowness, no freeze, no
-    /// lost machine.
+    /// Whether no network fault is active: no partition, added latency, paused host or lost node.
     fn is_whole(&self) -> bool;
 }
 
-/// Whether somebody at an address may open a connection to another.
+/// A predicate that decides whether a source IP may connect to a destination address.
 pub type Guard = Arc<dyn Fn(IpAddr, SocketAddr) -> bool + Send + Sync>;
 
-/// Looks names up as a process on some host would.
+/// A DNS resolver, as seen by a process on a simulated host.
 pub trait Resolve: Send + Sync {
-    /// The addresses behind a name; empty when there is no such name.
+    /// Returns the addresses for `name`, or an empty list if it does not resolve.
     fn resolve(&self, name: &str) -> Vec<IpAddr>;
 }
 
-/// Opens a connection to `name:port`, the name being an address or known to the resolver.
+/// Connects to `name:port`, where `name` is an IP address or a host name.
 ///
 /// # Errors
-/// `NotFound` when the name does not resolve; else what connecting to its first address gives.
+/// `NotFound` if the name does not resolve; otherwise the error from connecting to its first address.
 pub async fn connect_by_name(
     net: Arc<dyn Net>,
     resolver: Arc<dyn Resolve>,

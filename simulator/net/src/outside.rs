@@ -1,7 +1,4 @@
-//! A port of the machine itself, for those who are not on any simulated network.
-//!
-//! Owns: a listener on a real address.
-//! Always holds: it accepts for as long as it lives; no fault reaches it.
+//! A listener on a real address, for clients outside the simulated network. Faults do not affect it.
 
 use std::{io, net::SocketAddr};
 
@@ -9,22 +6,22 @@ use tokio::net::TcpListener;
 
 use super::{Accepting, Listener, Stream};
 
-/// Listens on a real address.
+/// A [`Listener`] on a real TCP address of this machine.
 pub struct Outside(TcpListener);
 
 impl Outside {
-    /// Binds the address.
+    /// Listens on `address`.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// If the address cannot be bound.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         TcpListener::bind(address).await.map(Self)
     }
 
-    /// The address that it is bound to.
+    /// Returns the local address of the listener.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// If `getsockname` fails.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.0.local_addr()
     }

@@ -1,6 +1,6 @@
-//! The simulated network on the clock on the wall, for worlds in which real programs take part.
+//! Runs the simulated network in real time, so that real programs can take part.
 //!
-//! Always holds: every fault of a simulation is there; the seed decides what is drawn, not the order of events.
+//! All faults are available. The seed determines random choices, but not the order of events.
 
 use std::io;
 
@@ -14,10 +14,10 @@ use crate::{
     trace::Trace,
 };
 
-/// Runs `body` as a simulation does, but on this thread, in real time and with real sockets at hand.
+/// Runs `body` with a simulated network on the current thread, in real time and with real sockets available.
 ///
 /// # Errors
-/// When the system refuses a runtime.
+/// If the tokio runtime cannot be created.
 pub fn in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -> io::Result<T> {
     let SimulationOptions { seed, net, keep_lines } = SimulationOptions::new(seed);
     let installed = Installed(SimNet::new(net));
@@ -30,7 +30,10 @@ pub fn in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -> io
     );
     let runtime = builder.enable_all().build()?;
     Ok(runtime.block_on(async {
-        #[expect(clippy::disallowed_methods, reason = "a world in real time begins now")]
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "a real-time world starts at the current time"
+        )]
         let clock = Clock::starting_at(Timestamp::now());
         let trace = Trace::new(clock, keep_lines);
         net.install(seed.stream("net"), trace.clone());
@@ -38,7 +41,7 @@ pub fn in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -> io
     }))
 }
 
-/// Leaves the thread to the next network once the runtime is gone, also after a panic.
+/// Uninstalls the network from this thread on drop, even after a panic. Must outlive the runtime.
 struct Installed(SimNet);
 
 impl Drop for Installed {

@@ -1,6 +1,4 @@
-//! A byte stream, whatever carries it.
-//!
-//! Owns: the boxed stream that hyper, tonic, kube and etcd-client all accept.
+//! A type-erased byte stream that hyper, tonic, kube and etcd-client all accept.
 
 use std::{
     io,
@@ -11,7 +9,7 @@ use std::{
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What a stream must be able to do.
+/// The I/O traits required of a [`Stream`].
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 

@@ -1,7 +1,6 @@
-//! What happened in a world, in order: every request, fault and state change.
+//! The trace: an ordered log of every request, fault and state change in a simulated world.
 //!
-//! Owns: the lines, their simulated time and ordinal, and a running hash over all of them.
-//! Always holds: the hash covers every line ever recorded, also those no longer kept.
+//! A running hash covers every line ever recorded, including lines that are no longer kept.
 
 use std::{collections::VecDeque, fmt::Display, sync::Arc, time::Duration};
 
@@ -9,20 +8,20 @@ use parking_lot::Mutex;
 
 use crate::clock::Clock;
 
-/// One recorded line.
+/// One entry of the trace.
 #[derive(Clone, Debug)]
 pub struct Line {
-    /// Position in the trace, from 0.
+    /// The zero-based position in the trace.
     pub ordinal: u64,
-    /// Time since the world began.
+    /// The time since the simulation started.
     pub at: Duration,
-    /// Who acted: `api`, `kubelet`, `etcd/demo-0`, `net`, `fault`, ...
+    /// The component that recorded the line, such as `api`, `kubelet`, `etcd/demo-0`, `net` or `fault`.
     pub who: String,
-    /// What was done, in one line.
+    /// A one-line description of the event.
     pub what: String,
 }
 
-/// A shared, append-only record. Cloning gives another handle on the same record.
+/// An append-only log of simulation events. Clones share the same log.
 #[derive(Clone)]
 pub struct Trace {
     clock: Clock,
@@ -40,7 +39,7 @@ const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
 impl Trace {
-    /// An empty trace that keeps the last `keep` lines (the hash covers all of them).
+    /// Creates an empty trace that keeps the last `keep` lines. The hash covers all lines.
     #[must_use]
     pub fn new(clock: Clock, keep: usize) -> Self {
         let record = Record { hash: FNV_OFFSET, next: 0, lines: VecDeque::new(), keep };
@@ -63,20 +62,20 @@ impl Trace {
         record.lines.push_back(line);
     }
 
-    /// Hash over every line recorded so far (FNV-1a, 64 bits).
+    /// Returns the 64-bit FNV-1a hash of all lines recorded so far.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.inner.lock().hash
     }
 
-    /// The kept lines from `ordinal` on.
+    /// Returns the retained lines whose position is `ordinal` or later.
     #[must_use]
     pub fn since(&self, ordinal: u64) -> Vec<Line> {
         let record = self.inner.lock();
         record.lines.iter().filter(|line| line.ordinal >= ordinal).cloned().collect()
     }
 
-    /// The ordinal that the next line will get.
+    /// Returns the position of the next line to be recorded.
     #[must_use]
     pub fn next_ordinal(&self) -> u64 {
         self.inner.lock().next

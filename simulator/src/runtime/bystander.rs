@@ -1,7 +1,5 @@
-//! A container that somebody else has put into a pod.
-//!
-//! Owns: a program that does nothing until it is told to stop.
-//! Always holds: it has nothing on its pod's host, so its end disturbs nobody.
+//! A sidecar container that idles until it is terminated. It does not use the pod's network host, so its exit affects
+//! no other container.
 
 use std::sync::Arc;
 

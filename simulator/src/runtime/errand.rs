@@ -1,7 +1,6 @@
-//! A program that does one thing and ends.
+//! A simulated process that runs one task and exits.
 //!
-//! Owns: its exit code and its last words.
-//! Always holds: it runs on its pod's host and dies with it; SIGTERM ends it where it stands.
+//! It runs on its pod's host and is killed with it. SIGTERM ends it immediately.
 
 use std::sync::Arc;
 
@@ -13,23 +12,22 @@ use crate::net::{BoxFuture, HostId, Net};
 /// Exit code of a process that ended by SIGTERM: 128 + 15.
 const TERMINATED: i32 = 143;
 
-/// How an errand ended.
+/// The exit code and output of a [`OneShotProcess`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// Its exit code.
     pub code: i32,
-    /// What it wrote to `/dev/termination-log`, and printed.
+    /// The process's output, used as both its log and its termination message.
     pub words: String,
 }
 
-/// A program that does one thing and ends.
+/// A simulated process that runs one task and exits.
 pub struct Errand {
     ended: watch::Receiver<Option<Ended>>,
     terminate: Arc<Notify>,
 }
 
 impl Errand {
-    /// Starts it on a host.
+    /// Spawns `work` on `host` as a process.
     pub fn start(net: &dyn Net, host: HostId, work: BoxFuture<Ended>) -> Self {
         let (sender, ended) = watch::channel(None);
         let terminate = Arc::new(Notify::new());
@@ -61,7 +59,7 @@ impl Process for Errand {
         Box::pin(async move {
             match ended.wait_for(Option::is_some).await.map(|it| it.clone()) {
                 Ok(Some(end)) => end.code,
-                // Killed with its host: somebody else reports that.
+                // The host was killed; the runtime reports that exit.
                 _ => std::future::pending().await,
             }
         })

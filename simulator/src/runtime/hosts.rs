@@ -1,17 +1,14 @@
-//! A pod's hosts file.
-//!
-//! Owns: the one name that is looked up there before DNS is asked.
-//! Always holds: a pod finds its own full name at once, also while DNS does not know it yet.
+//! A pod's `/etc/hosts`, which resolves the pod's own FQDN even before cluster DNS has a record for it.
 
 use std::{net::IpAddr, sync::Arc};
 
 use crate::net::Resolve;
 
-/// Looks names up as a process in the pod does.
+/// A resolver that checks the pod's own FQDN first, then cluster DNS.
 pub(super) struct HostsFile {
-    /// The pod's full name and its address.
+    /// The pod's FQDN and IP address.
     pub(super) own: Option<(String, IpAddr)>,
-    /// Asked for everything else.
+    /// The resolver for all other names.
     pub(super) dns: Arc<dyn Resolve>,
 }
 

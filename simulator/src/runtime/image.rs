@@ -1,7 +1,6 @@
-//! Which program is in which image.
+//! Maps container images to simulated programs.
 //!
-//! Owns: the images that can be pulled: etcd's, in the versions that the world allows.
-//! Always holds: any other image fails like one that the registry does not have.
+//! Only etcd images of the configured versions can be pulled. Any other image fails with `ErrImagePull`.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,30 +16,30 @@ use crate::{
     trace::Trace,
 };
 
-/// Starts programs from images.
+/// Starts the simulated program for a container image.
 pub trait Images: Send {
-    /// Starts the program of an image.
+    /// Starts the program in the requested image.
     ///
     /// # Errors
-    /// When there is no such image, or its program cannot be run.
+    /// If the image does not exist, or the command cannot be run.
     fn start(&mut self, start: Start) -> Result<Box<dyn Process>, StartFailed>;
 }
 
-/// The images `REGISTRY/etcd:vX.Y.Z`, with a simulated etcd of that version inside.
+/// Provides the images `REGISTRY/etcd:vX.Y.Z`, each of which runs a simulated etcd of that version.
 pub struct EtcdImages {
-    /// The network that members are on.
+    /// The network on which the members run.
     pub net: Arc<dyn Net>,
     /// Cluster DNS.
     pub resolver: Arc<dyn Resolve>,
-    /// Calendar time.
+    /// The simulated wall clock.
     pub clock: Clock,
-    /// Where members record what they do.
+    /// The trace to which the members log.
     pub trace: Trace,
-    /// Randomness of the members; each start of each pod gets a stream of its own.
+    /// The seed from which each container start derives its own.
     pub seed: Seed,
-    /// Versions that the registry has; all of them when empty.
+    /// The etcd versions in the registry. If empty, all versions are available.
     pub versions: Vec<Version>,
-    /// Starts so far.
+    /// The number of members started so far.
     pub starts: u64,
 }
 
@@ -48,7 +47,7 @@ impl Images for EtcdImages {
     fn start(&mut self, start: Start) -> Result<Box<dyn Process>, StartFailed> {
         let Start { host, label, own_name, program } = start;
         let version = self.version(&program.image)?;
-        // Kubernetes' own image has no such program.
+        // The `registry.k8s.io` image does not contain `etcdutl`.
         let has_it = !program.image.starts_with("registry.k8s.io/");
         if has_it && program.argv.first().map(String::as_str) == Some(ETCDUTL) {
             return Ok(self.restore(host, program));
@@ -68,14 +67,14 @@ impl Images for EtcdImages {
     }
 }
 
-/// The other program in the images.
+/// The path of `etcdutl` in the etcd image.
 const ETCDUTL: &str = "/usr/local/bin/etcdutl";
 
-/// Reading and writing the database takes a moment.
+/// The simulated time that `etcdutl` takes to restore a snapshot.
 const RESTORES_IN: Duration = Duration::from_millis(80);
 
 impl EtcdImages {
-    /// `etcdutl snapshot restore FILE …`; it does nothing else here.
+    /// Starts a simulated `etcdutl`, which supports only `snapshot restore FILE …` and `version`.
     fn restore(&self, host: HostId, program: Program) -> Box<dyn Process> {
         let work = async move {
             tokio::time::sleep(RESTORES_IN).await;
@@ -103,8 +102,8 @@ impl EtcdImages {
     }
 }
 
-/// The official image has a default command and no entry point, so arguments alone take the
-/// command's place, as on a real cluster. There is no other program in it.
+/// Returns etcd's command line, or an error if the container runs another command. The official image has a default
+/// command but no entrypoint, so `args` alone replace the command, as on a real cluster.
 fn argv(program: &Program) -> Result<Vec<String>, StartFailed> {
     const COMMAND: &str = "/usr/local/bin/etcd";
     match program.argv.first().map(String::as_str) {

@@ -1,8 +1,8 @@
-//! Containers that are simulated programs on hosts of a network.
+//! A container runtime that runs simulated programs, with one network host per pod sandbox.
 //!
-//! Owns: one host per pod sandbox, the programs on them, the volumes, and probes over the network.
-//! Always holds: whatever a container started or opened ends with it; an exit is reported once.
-//! Deliberately does not know: what the programs do, nor probes' thresholds or restart policies.
+//! It also manages volumes and sends probes. Probe thresholds and restart policies belong to the kubelet.
+//!
+//! Invariants: a container's tasks and connections end with it, and each exit is reported once.
 
 mod bystander;
 mod errand;
@@ -47,29 +47,29 @@ use crate::{
 /// Exit code of a process that was killed: 128 + SIGKILL.
 const KILLED: i32 = 137;
 
-/// From the end of a process until the kernel has let go of it. What it wrote last goes out.
+/// The delay between a process's exit and the closing of its sockets, which lets its last writes be sent.
 const TEARDOWN: Duration = Duration::from_millis(3);
 
-/// Runs containers as simulated programs. A clone is another handle on the same containers: one
-/// belongs to the kubelets, others to whoever makes faults.
+/// Runs containers as simulated programs. Clones share the same containers, so that both the kubelets and fault
+/// injection can use them.
 #[derive(Clone)]
 pub struct SimRuntime {
     net: Arc<dyn Net>,
     clock: Clock,
-    /// Told whenever there is something to observe.
+    /// Notified when a container exits or a probe completes.
     wake: Arc<Notify>,
     inner: Arc<Mutex<Inner>>,
 }
 
 struct Inner {
     images: Box<dyn Images>,
-    /// By repository.
+    /// The substitutes for images that are not simulated, keyed by image repository.
     stand_ins: BTreeMap<String, StandIn>,
     registry_away: bool,
     pods: BTreeMap<String, Pod>,
     containers: BTreeMap<ContainerId, Running>,
     last: u64,
-    /// Hosts that probes come from, by node.
+    /// The network host of each node, from which its kubelet sends probes.
     nodes: BTreeMap<String, HostId>,
     firewall: Arc<Mutex<Firewall>>,
     volumes: Volumes,
@@ -85,19 +85,19 @@ struct Running {
     pod_uid: String,
     process: Box<dyn Process>,
     ended: bool,
-    /// Somebody else has put it into the pod; the host is another one's.
+    /// Whether this is an idle sidecar. Its exit does not kill the pod's network host.
     bystands: bool,
 }
 
 impl Running {
-    /// Whether it is what the pod is there for, and runs.
+    /// Whether the container is running and is not an idle sidecar.
     fn works(&self) -> bool {
         !self.ended && !self.bystands
     }
 }
 
 impl SimRuntime {
-    /// A runtime without pods. `wake` is told whenever there is something to observe.
+    /// Creates a runtime with no pods. `wake` is notified when a container exits or a probe completes.
     pub fn new(
         net: Arc<dyn Net>,
         clock: Clock,
@@ -126,12 +126,12 @@ impl SimRuntime {
         self
     }
 
-    /// Lets containers of an image run, in all of its versions.
+    /// Registers a substitute program for all tags of `image`.
     pub fn stand_in(&self, image: &str, with: StandIn) {
         self.inner.lock().stand_ins.insert(repository(image).to_owned(), with);
     }
 
-    /// The host that a pod runs on at the moment.
+    /// Returns the network host of the pod's current sandbox.
     #[must_use]
     pub fn host_of(&self, namespace: &str, pod: &str) -> Option<HostId> {
         let inner = self.inner.lock();
@@ -140,7 +140,7 @@ impl SimRuntime {
         found.map(|pod| pod.host)
     }
 
-    /// The member that runs in a pod, and the host that it is on.
+    /// Returns the network host of a pod and the status of the etcd member that runs in it.
     #[must_use]
     pub fn glance(&self, pod_uid: &str) -> Option<(HostId, Glance)> {
         let inner = self.inner.lock();
@@ -150,7 +150,7 @@ impl SimRuntime {
         Some((host, running.process.glance()?))
     }
 
-    /// The hosts of all pods in a namespace.
+    /// Returns the network hosts of all pods in `namespace`.
     #[must_use]
     pub fn hosts_in(&self, namespace: &str) -> Vec<HostId> {
         let inner = self.inner.lock();
@@ -158,32 +158,31 @@ impl SimRuntime {
         pods.filter(|pod| pod.sandbox.namespace == namespace).map(|pod| pod.host).collect()
     }
 
-    /// The host that a node's kubelet probes from.
+    /// Returns the network host from which the node's kubelet sends probes.
     #[must_use]
     pub fn node(&self, node: &str) -> Option<HostId> {
         self.inner.lock().nodes.get(node).copied()
     }
 
-    /// The disk behind a PersistentVolume that was mounted before.
+    /// Returns the disk of a PersistentVolume, if it has ever been mounted.
     #[must_use]
     pub fn disk(&self, volume: &str) -> Option<Disk> {
         self.inner.lock().volumes.existing(volume)
     }
 
-    /// Takes the image registry away, or brings it back. Nothing is cached on the nodes.
+    /// Starts or ends an outage of the image registry. Nodes do not cache images.
     pub fn set_registry_away(&self, away: bool) {
         self.inner.lock().registry_away = away;
     }
 
-    /// Kills the process in a pod, as a signal from its node would.
+    /// Kills the pod's main process with SIGKILL.
     pub fn kill_in(&self, namespace: &str, pod: &str) {
         if let Some(container) = self.running_in(namespace, pod) {
             self.kill(container, false);
         }
     }
 
-    /// Kills what runs in a pod as the kernel does when it wants more memory than its limit. Gives
-    /// whether anything ran.
+    /// OOM-kills the pod's main process. Returns whether one was running.
     pub fn run_out_of_memory(&self, namespace: &str, pod: &str) -> bool {
         let Some(container) = self.running_in(namespace, pod) else {
             return false;
@@ -192,22 +191,21 @@ impl SimRuntime {
         true
     }
 
-    /// Makes the database of the cluster that a pod belongs to this large, as if as much had been
-    /// written; with 0, that was deleted and compacted. `false` when nobody serves in the pod, or the cluster has
-    /// no leader.
+    /// Grows the database of the pod's etcd cluster to `bytes`; 0 simulates deleting and compacting that data. Returns
+    /// `false` if no member is serving in the pod, or the cluster has no leader.
     #[must_use]
     pub fn grow_database(&self, namespace: &str, pod: &str, bytes: u64) -> bool {
         self.is_done_by(namespace, pod, |process| process.grow_database(bytes))
     }
 
-    /// Flips a bit in the database of the member in a pod, in something that nobody reads. `false` when nobody
-    /// serves there.
+    /// Flips a bit in the database of the pod's etcd member, in data that no client reads. Returns `false` if no member
+    /// is serving in the pod.
     #[must_use]
     pub fn damage_database(&self, namespace: &str, pod: &str) -> bool {
         self.is_done_by(namespace, pod, |process| process.damage_database())
     }
 
-    /// Whether the member in a pod knows of a CORRUPT alarm.
+    /// Whether the pod's etcd member reports a CORRUPT alarm.
     #[must_use]
     pub fn has_corrupt_alarm(&self, namespace: &str, pod: &str) -> bool {
         self.is_done_by(namespace, pod, |process| process.has_corrupt_alarm())
@@ -222,7 +220,7 @@ impl SimRuntime {
         running.is_some_and(|it| does(it.process.as_ref()))
     }
 
-    /// The container that runs in a pod.
+    /// Returns the pod's running main container.
     fn running_in(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
         let inner = self.inner.lock();
         let (uid, _) = inner
@@ -233,7 +231,7 @@ impl SimRuntime {
         running.find(|(_, it)| it.pod_uid == *uid).map(|(container, _)| *container)
     }
 
-    /// Kills the process of a container as the kernel would.
+    /// Kills a container's process and reports exit code 137.
     fn kill(&self, container: ContainerId, out_of_memory: bool) {
         let host = {
             let inner = self.inner.lock();
@@ -261,8 +259,8 @@ impl SimRuntime {
         }
     }
 
-    /// What a probe would be answered, when it is certain that it arrives and the program knows the
-    /// answer. Most probes are such, and each takes a connection and often a round of consensus.
+    /// Returns the probe's HTTP status without using the network, if no fault is active and the program can predict it.
+    /// This covers most probes, and saves a connection and often a Raft round for each.
     fn status_at_once(
         &self,
         inner: &Inner,
@@ -279,7 +277,7 @@ impl SimRuntime {
         self.wake.notify_one();
     }
 
-    /// Reports the end of a container that ends by itself.
+    /// Spawns a task that reports the container's exit when its process ends on its own.
     fn await_exit(&self, container: ContainerId, host: HostId) {
         let exited = match self.inner.lock().containers.get(&container) {
             Some(running) => running.process.exited(),

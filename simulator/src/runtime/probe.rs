@@ -1,7 +1,4 @@
-//! One HTTP GET over any stream, as a kubelet probes.
-//!
-//! Owns: the request, its time limit, and the words for what went wrong.
-//! Deliberately does not know: over which network, how often to probe and what follows.
+//! Sends a kubelet HTTP probe over any byte stream, with the kubelet's timeout and error messages.
 
 use std::{future::Future, io, net::SocketAddr, time::Duration};
 
@@ -17,10 +14,10 @@ use tokio::{
 
 use crate::kubernetes::runtime::HttpProbe;
 
-/// The status that the pod at this address answered, or why there was none.
+/// Probes the pod at `to` and returns the HTTP status code.
 ///
 /// # Errors
-/// In the words of a kubelet.
+/// The kubelet's error message, if the connection fails or the probe times out.
 pub async fn get<S>(
     connecting: impl Future<Output = io::Result<S>>,
     to: SocketAddr,
@@ -61,8 +58,8 @@ where
         .body(Empty::<Bytes>::new())
         .map_err(|error| error.to_string())?;
     let answer = Box::pin(sender.send_request(request));
-    // The connection does its work only while it is polled. When it ends first, the answer is
-    // either there by then or never comes, and says which.
+    // The connection makes progress only while polled. If it finishes first, the response future is ready with either
+    // the response or an error.
     let answer = match select(answer, Box::pin(connection)).await {
         Either::Left((answer, _)) => answer,
         Either::Right((_, answer)) => answer.await,

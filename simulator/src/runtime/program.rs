@@ -1,6 +1,4 @@
-//! A program that a container runs.
-//!
-//! Owns: what a program is started with, and what can be asked of it while it runs.
+//! The interface between the container runtime and the simulated programs in containers.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +8,14 @@ use crate::{
     net::{BoxFuture, HostId},
 };
 
-/// What a program is started with.
+/// The image, command line, environment and mounts of a container.
 #[derive(Clone, Debug)]
 pub struct Program {
     /// Image reference.
     pub image: String,
-    /// Command and arguments of the container; what the image runs by itself when there are none.
+    /// The container's command and arguments. If empty, the image's default command runs.
     pub argv: Vec<String>,
-    /// Environment.
+    /// The environment variables.
     pub env: BTreeMap<String, String>,
     /// Files of mounted ConfigMaps and Secrets, by absolute path.
     pub files: BTreeMap<String, Vec<u8>>,
@@ -25,64 +23,65 @@ pub struct Program {
     pub disks: BTreeMap<String, Disk>,
 }
 
-/// A program, and where to start it.
+/// A request to start a program in a pod.
 #[derive(Clone, Debug)]
 pub struct Start {
-    /// The host of the pod.
+    /// The pod's network host.
     pub host: HostId,
     /// Name of the pod, for the trace.
     pub label: String,
-    /// The name that the pod's hosts file has.
+    /// The pod's FQDN, as listed in its `/etc/hosts`.
     pub own_name: Option<String>,
-    /// What to start.
     pub program: Program,
 }
 
-/// A program that was started.
+/// A handle to the simulated process of a container.
 pub trait Process: Send {
-    /// SIGTERM.
+    /// Sends SIGTERM to the process.
     fn terminate(&self);
 
-    /// Its exit code, once it has ended by itself.
+    /// Resolves to the exit code when the process exits on its own.
     fn exited(&self) -> BoxFuture<i32>;
 
-    /// What it would tell its clients now, if it is an etcd member that serves some.
+    /// Returns the member's current status, if the process is an etcd member that is serving clients.
     fn glance(&self) -> Option<Glance> {
         None
     }
 
-    /// Makes the database that it serves this large, or with 0 as it was before; `false` when it serves none.
+    /// Grows the etcd database to `bytes`; 0 undoes the growth. Returns `false` if the process serves no database.
     fn grow_database(&self, _bytes: u64) -> bool {
         false
     }
 
-    /// Flips a bit in the database that it serves, in something that nobody reads; `false` when it serves none.
+    /// Flips a bit in the etcd database, in data that no client reads. Returns `false` if the process serves no
+    /// database.
     fn damage_database(&self) -> bool {
         false
     }
 
-    /// Whether it is an etcd member that knows of a CORRUPT alarm.
+    /// Whether the process is an etcd member that reports a CORRUPT alarm.
     fn has_corrupt_alarm(&self) -> bool {
         false
     }
 
-    /// Changes files of mounted ConfigMaps and Secrets, by absolute path. Most programs read them once.
+    /// Updates the files of mounted ConfigMaps and Secrets, keyed by absolute path. Most programs read them only at
+    /// startup.
     fn refresh_files(&self, _changed: BTreeMap<String, Vec<u8>>) {}
 
-    /// The status of what it would answer right now; `None` where only asking can tell.
+    /// Predicts the HTTP status of a probe without using the network. Returns `None` if the probe must really be sent.
     fn status_at_once(&self, _probe: &HttpProbe) -> Option<u16> {
         None
     }
 
-    /// Files that it has left in the pod's scratch folders, by absolute path.
+    /// Returns the files that the process left in the pod's `emptyDir` volumes, keyed by absolute path.
     fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
         BTreeMap::new()
     }
 
-    /// What it printed last.
+    /// Returns the most recent log lines.
     fn logs(&self) -> Vec<String>;
 
-    /// What it wrote to `/dev/termination-log`.
+    /// Returns the termination message (`/dev/termination-log`).
     fn last_words(&self) -> String {
         String::new()
     }

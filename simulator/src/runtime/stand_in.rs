@@ -1,18 +1,17 @@
-//! What runs in place of images that the simulation does not have.
-//!
-//! Always holds: an image is told by its repository, whatever its tag or digest.
+//! Substitute programs for images that are not simulated. Images are matched by repository, ignoring tag and digest.
 
 use super::Images;
 
-/// What containers of an image do.
+/// The behavior of containers whose image is not simulated.
 pub enum StandIn {
-    /// Nothing, until they are told to stop.
+    /// The container idles until it is terminated.
     Idles,
-    /// What this starts. It sees no persistent volume, and leaves files for the containers after it.
+    /// The container runs this program. It sees no persistent volumes, but can leave files for later containers of the
+    /// pod.
     Prepares(Box<dyn Images>),
 }
 
-/// `busybox` of `busybox:1.35`.
+/// Returns the image name without tag or digest: `busybox` for `busybox:1.35`.
 pub(super) fn repository(image: &str) -> &str {
     let name = image.split('@').next().unwrap_or(image);
     name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)

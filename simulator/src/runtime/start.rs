@@ -1,6 +1,6 @@
-//! From a container to the program that runs in it.
+//! Starts the simulated process for a container.
 //!
-//! Always holds: one program at a time works in a pod; others may only stand by.
+//! Invariants: a pod runs at most one main process at a time. Any other running containers are idle sidecars.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +58,8 @@ impl Inner {
         Ok((id, pod.host))
     }
 
-    /// What is mounted, and what containers before it have left where it can see it.
+    /// Returns the files that a container sees: mounted ConfigMaps and Secrets, and files that earlier containers of
+    /// the pod left under its mounts.
     fn files(&self, pod_uid: &str, container: &Container) -> BTreeMap<String, Vec<u8>> {
         let before = self.containers.values().filter(|it| it.pod_uid == pod_uid);
         let is_seen =

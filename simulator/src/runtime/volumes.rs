@@ -1,8 +1,6 @@
-//! What containers find mounted.
+//! The contents of persistent and `emptyDir` volumes.
 //!
-//! Owns: the content of persistent volumes and of scratch folders.
-//! Always holds: a persistent volume keeps its content until it is deleted; a scratch folder ends
-//! with its pod.
+//! A persistent volume keeps its data until it is deleted. An `emptyDir` is deleted with its pod.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +12,12 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Volumes {
     persistent: BTreeMap<String, Disk>,
-    /// By pod and mount path.
+    /// The `emptyDir` volumes, keyed by pod UID and mount path.
     scratch: BTreeMap<(String, String), Disk>,
 }
 
 impl Volumes {
-    /// The disks of a container, by mount path.
+    /// Returns the container's disks by mount path, creating them on first use.
     pub(super) fn mount(&mut self, pod_uid: &str, container: &Container) -> BTreeMap<String, Disk> {
         let mut disks = BTreeMap::new();
         for (path, volume) in &container.mounts {
@@ -42,7 +40,7 @@ impl Volumes {
         self.persistent.get(volume).cloned()
     }
 
-    /// A process that still has it mounted writes into the void from now on.
+    /// Deletes a persistent volume. Later writes by a process that still has it mounted are lost.
     pub(super) fn delete(&mut self, volume: &str) {
         if let Some(disk) = self.persistent.remove(volume) {
             disk.erase();
@@ -54,7 +52,7 @@ impl Volumes {
     }
 }
 
-/// Files of mounted ConfigMaps and Secrets, by absolute path.
+/// Returns the files of the container's mounted ConfigMaps and Secrets, by absolute path.
 pub(super) fn files(container: &Container) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
     for (path, volume) in &container.mounts {
@@ -65,7 +63,7 @@ pub(super) fn files(container: &Container) -> BTreeMap<String, Vec<u8>> {
     files
 }
 
-/// The files of one mount.
+/// Returns the files of one mount, with `mount` prepended to each name.
 pub(super) fn by_path<'a>(
     mount: &'a str,
     files: &'a BTreeMap<String, Vec<u8>>,

@@ -1,7 +1,6 @@
-//! What a store keeps, and how it answers.
+//! An in-memory S3 bucket: objects, multipart uploads, and the request handlers that backups need.
 //!
-//! Owns: objects, uploads in parts, and the part of Amazon's S3 protocol that backups use.
-//! Always holds: an object is there whole or not at all; parts are none before the upload is completed.
+//! Invariants: writes are atomic. A multipart upload is invisible until it is completed.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -13,44 +12,41 @@ use http::{
 use jiff::{Timestamp, tz::TimeZone};
 use sha2::{Digest, Sha256};
 
-/// Objects that one answer lists.
+/// The maximum number of objects in one list response.
 const LISTED: usize = 1000;
 
-/// An object.
+/// A stored object and its modification time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Object {
     content: Bytes,
     modified: Timestamp,
 }
 
-/// What the owner of a bucket asks of uploads.
+/// A bucket setting that restricts uploads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// Objects are kept for some time (Object Lock), so each upload and part has to have a checksum.
+    /// Object Lock is enabled, so every upload and part must have a checksum.
     Retention,
-    /// The bucket's policy denies uploads that do not ask for encryption by name.
+    /// The bucket policy denies uploads without an `x-amz-server-side-encryption` header.
     Encryption,
 }
 
-/// One bucket.
+/// An in-memory S3 bucket.
 #[derive(Clone, Debug, Default)]
 pub struct Bucket {
     name: String,
     rules: Vec<Rule>,
     objects: BTreeMap<String, Object>,
-    /// Parts by number, of each upload that is not complete.
+    /// The parts of each incomplete multipart upload, by upload ID and part number.
     uploads: BTreeMap<String, BTreeMap<u32, Bytes>>,
     begun: u64,
 }
 
-/// An answer.
+/// An HTTP response of the S3 server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// Its status.
     pub status: StatusCode,
-    /// Its headers.
     pub headers: Vec<(http::HeaderName, String)>,
-    /// Its body.
     pub body: Bytes,
 }
 
@@ -73,7 +69,7 @@ impl Answer {
         }
     }
 
-    /// A refusal in the protocol's own form.
+    /// Builds an S3 XML error response.
     #[must_use]
     pub fn refusal(status: StatusCode, code: &str, message: &str) -> Self {
         let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
@@ -82,44 +78,44 @@ impl Answer {
 }
 
 impl Bucket {
-    /// An empty bucket.
+    /// Creates an empty bucket.
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self { name: name.to_owned(), ..Self::default() }
     }
 
-    /// From now on this is asked of uploads.
+    /// Sets the rules that later uploads must satisfy.
     pub fn set_rules(&mut self, rules: &[Rule]) {
         self.rules = rules.to_vec();
     }
 
-    /// Keys of all objects.
+    /// Returns the keys of all objects.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.objects.keys().map(String::as_str)
     }
 
-    /// Every object with its content, in the order of their keys.
+    /// Returns the key and content of every object, in key order.
     pub fn objects(&self) -> impl Iterator<Item = (&str, &Bytes)> {
         self.objects.iter().map(|(key, object)| (key.as_str(), &object.content))
     }
 
-    /// When an object was last written.
+    /// Returns the time at which the object was last written.
     #[must_use]
     pub fn modified(&self, key: &str) -> Option<Timestamp> {
         self.objects.get(key).map(|object| object.modified)
     }
 
-    /// Removes an object without a request, and returns its content.
+    /// Removes an object directly, bypassing the S3 API, and returns its content.
     pub fn remove(&mut self, key: &str) -> Option<Bytes> {
         self.objects.remove(key).map(|object| object.content)
     }
 
-    /// Stores an object without a request, unless the key is in use.
+    /// Stores an object directly, bypassing the S3 API, unless the key exists.
     pub fn insert_if_absent(&mut self, key: &str, content: Bytes, modified: Timestamp) {
         self.objects.entry(key.to_owned()).or_insert(Object { content, modified });
     }
 
-    /// Changes one byte of an object, as a disk that decays does. Gives whether there is one.
+    /// Flips one bit of an object to simulate bit rot. Returns `false` if the object is missing or empty.
     pub fn damage(&mut self, key: &str) -> bool {
         let object = self.objects.get_mut(key);
         object.is_some_and(|object| {
@@ -131,7 +127,7 @@ impl Bucket {
         })
     }
 
-    /// Answers a request for `/BUCKET/KEY`.
+    /// Handles an S3 request for `/BUCKET/KEY`.
     pub fn answer(
         &mut self,
         now: Timestamp,
@@ -167,8 +163,8 @@ impl Bucket {
         }
     }
 
-    /// Why an upload breaks a rule of the bucket: "Object Lock considerations" and "Using server-side encryption"
-    /// in Amazon's documentation.
+    /// Returns an error response if the request breaks an [`UploadRule`]. See "Object Lock considerations" and "Using
+    /// server-side encryption" in the Amazon S3 documentation.
     fn refusal(
         &self,
         method: &Method,
@@ -217,7 +213,7 @@ impl Bucket {
         Answer::new(StatusCode::OK).with(ETAG, tag)
     }
 
-    /// Begins an upload, or completes it. What it is completed with are the parts that were sent.
+    /// Starts or completes a multipart upload. Completing uses all uploaded parts and ignores the request's part list.
     fn upload(&mut self, now: Timestamp, key: &str, query: &BTreeMap<String, String>) -> Answer {
         let Some(upload) = query.get("uploadId") else {
             self.begun += 1;
@@ -293,7 +289,7 @@ impl Bucket {
     }
 }
 
-/// A HEAD is answered without a word.
+/// Builds a 404 `NoSuchKey` response. Responses to HEAD have no body.
 fn no_such_key(key: &str, with_body: bool) -> Answer {
     let mut answer = Answer::new(StatusCode::NOT_FOUND);
     if with_body {
@@ -309,14 +305,14 @@ fn no_such_upload() -> Answer {
     Answer::refusal(StatusCode::NOT_FOUND, "NoSuchUpload", message)
 }
 
-/// Whatever tells one content from another.
+/// Returns an ETag for `content`: a truncated SHA-256, rather than S3's MD5.
 fn tag(content: &[u8]) -> String {
     let digest = Sha256::digest(content);
     let hex = digest.iter().take(16).map(|byte| format!("{byte:02x}"));
     format!("\"{}\"", hex.collect::<String>())
 }
 
-/// `bytes=FROM-TO`, where TO may be missing.
+/// Parses a `Range` header of the form `bytes=FROM-TO` or `bytes=FROM-` into a half-open range.
 fn bounds(range: &str, total: usize) -> Option<(usize, usize)> {
     let (from, to) = range.strip_prefix("bytes=")?.split_once('-')?;
     let from = from.parse::<usize>().ok()?;
@@ -337,7 +333,7 @@ fn query(uri: &Uri) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// `%2F` is a slash.
+/// Decodes percent-encoded text, such as `%2F` to `/`.
 fn decoded(text: &str) -> String {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();

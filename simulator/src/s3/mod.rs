@@ -1,9 +1,7 @@
-//! A store for backups: a bucket that speaks the part of Amazon's S3 protocol which they use.
+//! A simulated S3 server for backups, with fault injection. It implements only the operations that backups use, and
+//! does not check request signatures.
 //!
-//! Owns: the server on a host of the simulated network, and what can be wrong with it.
-//! Always holds: what it answers follows from its objects and its trouble alone. `tests/s3.rs` holds it to the
-//! recorded answers of another server.
-//! Deliberately does not know: who calls; it checks no signature.
+//! `tests/s3.rs` compares its responses with those recorded from another S3 implementation.
 
 mod bucket;
 
@@ -21,32 +19,32 @@ pub use bucket::{Answer, Bucket, Rule};
 
 use crate::{clock::Clock, net::Listener};
 
-/// What is wrong with a store.
+/// A fault injected into the S3 server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Trouble {
-    /// Nothing.
+    /// The server works normally.
     #[default]
     None,
-    /// It asks everybody to slow down, and does nothing.
+    /// Every request is rejected with 503 `SlowDown`.
     Unavailable,
-    /// It takes no requests that change something.
+    /// Writes are rejected with 403 `AccessDenied`.
     ReadOnly,
-    /// It does what it is asked, and its answer is lost.
+    /// Writes are applied, but the connection is reset before the response.
     AnswersLost,
-    /// It takes requests and never answers.
+    /// Requests are accepted but never answered.
     Stalled,
 }
 
-/// Conditions that change while a store runs, and that its owner keeps track of.
+/// Supplies the S3 server's current latency and fault, which can change while it runs.
 pub trait Conditions: fmt::Debug + Send + Sync {
-    /// How long the store takes before it handles a request with this HTTP method and path.
+    /// Returns the delay before the server handles a request with this HTTP method and path.
     fn delay(&self, method: &str, path: &str) -> Duration;
 
-    /// The current fault of the store, if any.
+    /// Returns the server's current fault, if any.
     fn trouble(&self) -> Trouble;
 }
 
-/// A store; a clone is another handle on the same one.
+/// A simulated S3 server with one bucket. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct S3 {
     bucket: Arc<Mutex<Bucket>>,
@@ -56,30 +54,30 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// A store with one empty bucket.
+    /// Creates a server with one empty bucket.
     #[must_use]
     pub fn new(bucket: &str, clock: Clock) -> Self {
         let bucket = Arc::new(Mutex::new(Bucket::new(bucket)));
         Self { bucket, trouble: Arc::default(), conditions: None, clock }
     }
 
-    /// The same store under these conditions. [`S3::set_trouble`] takes precedence over them.
+    /// Makes the server take its latency and faults from `conditions`. [`S3::set_fault`] takes precedence.
     #[must_use]
     pub fn under(self, conditions: Arc<dyn Conditions>) -> Self {
         Self { conditions: Some(conditions), ..self }
     }
 
-    /// Its bucket.
+    /// Locks and returns the server's bucket.
     pub fn bucket(&self) -> MutexGuard<'_, Bucket> {
         self.bucket.lock()
     }
 
-    /// From now on this is wrong with it.
+    /// Sets the active fault, replacing the previous one.
     pub fn set_trouble(&self, trouble: Trouble) {
         *self.trouble.lock() = trouble;
     }
 
-    /// Serves all who connect, for as long as it is polled.
+    /// Serves connections from `listener` until the future is dropped or `accept` fails.
     pub async fn serve(self, mut listener: Box<dyn Listener>) {
         let mut connections = FuturesUnordered::new();
         loop {
@@ -93,7 +91,7 @@ impl S3 {
                             let store = store.clone();
                             async move { store.answer(request).await }
                         });
-                        // A connection that breaks is the client's affair.
+                        // Connection errors are for the client to handle.
                         let _ = http1::Builder::new()
                             .auto_date_header(false)
                             .serve_connection(TokioIo::new(stream), service)

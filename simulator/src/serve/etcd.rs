@@ -1,9 +1,7 @@
-//! Simulated etcd clusters beside a served Kubernetes, for etcdctl and for any etcd client.
+//! Standalone simulated etcd clusters for `simulator serve --etcd`, usable with etcdctl or any etcd client.
 //!
-//! Owns: what a cluster is asked for with, its members' flags and addresses, and their ends.
-//! Always holds: a member is started with the flags of a real one and nothing else, so a member
-//! that somebody adds can be started by `simulator etcd` or anything that speaks to its peers.
-//! Deliberately does not know: Kubernetes; no pod runs these members.
+//! The members run outside Kubernetes and use only real etcd flags, so a member added later can be started with
+//! `simulator etcd`.
 
 use std::{collections::BTreeMap, fmt, io, net::IpAddr, str::FromStr, sync::Arc};
 
@@ -16,24 +14,25 @@ use crate::{
     world::Platform,
 };
 
-/// The version that a cluster has unless it is told another: the newest that is recorded.
+/// The default etcd version: the newest one whose real behavior has been recorded.
 const VERSION: Version = Version::new(3, 6, 16);
-/// More members than anybody runs.
+/// The maximum number of members in a standalone cluster.
 const MOST: u8 = 9;
 
-/// How many members of which etcd, as it is written on the command line: `3` or `3@3.5.21`.
+/// The size and version of a standalone etcd cluster, written on the command line as `3` or `3@3.5.21`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSpec {
-    /// Members.
+    /// The number of members.
     pub size: u8,
-    /// Which etcd all of them are.
+    /// The etcd version of all members.
     pub version: Version,
 }
 
-/// A text that does not say what a cluster should be.
+/// The error for a string that is not a valid [`ClusterSpec`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "read {0:?} as a cluster: write SIZE or SIZE@VERSION, for example 3@3.5.21, with 1 to {MOST} members"
+    "cannot parse {0:?} as an etcd cluster: use SIZE or SIZE@VERSION, for example 3@3.5.21, \
+     with 1 to {MOST} members"
 )]
 pub struct NotACluster(String);
 
@@ -60,24 +59,24 @@ impl fmt::Display for ClusterSpec {
     }
 }
 
-/// A member that has ended, and what it said last.
+/// The name and exit status of a member that has exited.
 pub(super) struct Gone {
     pub(super) name: String,
     pub(super) exit: Exit,
 }
 
-/// The clusters that are served.
+/// The running standalone etcd clusters.
 pub(super) struct Clusters {
-    /// What each cluster is, and the URLs that its clients use.
+    /// The spec and client URLs of each cluster.
     pub(super) shown: Vec<(ClusterSpec, Vec<String>)>,
     ends: FuturesUnordered<BoxFuture<Gone>>,
 }
 
 impl Clusters {
-    /// Starts every cluster on addresses of its own.
+    /// Starts all clusters, with one host per member.
     ///
     /// # Errors
-    /// When the network has too few addresses.
+    /// If the network has too few addresses.
     pub(super) fn start(
         platform: &Platform,
         resolver: &Arc<dyn Resolve>,
@@ -114,7 +113,7 @@ impl Clusters {
         Ok(clusters)
     }
 
-    /// The next member that ends; never, when none is left.
+    /// Waits for the next member to exit. Never completes if none is left.
     pub(super) async fn next_end(&mut self) -> Gone {
         match self.ends.next().await {
             Some(gone) => gone,
@@ -130,7 +129,7 @@ fn end(name: String, running: Running) -> BoxFuture<Gone> {
     })
 }
 
-/// What a person would start this member with.
+/// Returns the etcd flags that statically bootstrap this member.
 fn flags(token: &str, member: usize, addresses: &[IpAddr]) -> Vec<String> {
     let listed: Vec<String> = addresses
         .iter()

@@ -1,8 +1,7 @@
-//! A hosts file for programs beside the world that look members up by name.
+//! Maintains a hosts file so that programs outside the simulation can resolve members by name.
 //!
-//! Owns: the file, which says all that the cluster's DNS knows, after what the machine's own one says.
-//! Always holds: readers find a whole file at any time, under the same inode, so it can be mounted over
-//! `/etc/hosts`. A file that this program did not write is left alone.
+//! It contains this machine's `/etc/hosts`, followed by all cluster DNS records. It is rewritten in place, keeping its
+//! inode, so that it can be mounted over `/etc/hosts`. A file that this program did not write is never overwritten.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +14,7 @@ use std::{
 
 use super::kubeconfig::{MARK, may_write};
 
-/// Why there is no hosts file.
+/// An error writing the hosts file.
 #[derive(Debug, thiserror::Error)]
 #[error("write the hosts file {path}: {source}; name another file with --hosts")]
 pub struct HostsFailed {
@@ -23,10 +22,10 @@ pub struct HostsFailed {
     source: io::Error,
 }
 
-/// Every name of a cluster, and where it leads.
+/// The addresses of each name in cluster DNS.
 type NamesOfCluster = BTreeMap<String, BTreeSet<IpAddr>>;
 
-/// The file. It goes with this value.
+/// The generated hosts file, which is deleted on drop.
 pub(super) struct HostsFile {
     path: PathBuf,
     file: File,
@@ -50,7 +49,7 @@ impl HostsFile {
         })
     }
 
-    /// Says where names lead from now on.
+    /// Rewrites the file if `names` has changed.
     pub(super) fn tell(&mut self, names: NamesOfCluster) -> Result<(), HostsFailed> {
         if self.told.as_ref() == Some(&names) {
             return Ok(());

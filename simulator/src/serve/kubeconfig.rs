@@ -1,7 +1,4 @@
-//! The file that tells kubectl and operators where the world is.
-//!
-//! Owns: its content, and the rule what may be overwritten.
-//! Always holds: a file that this program did not write is left alone.
+//! Writes the kubeconfig for `simulator serve`. A file that this program did not write is never overwritten or removed.
 
 use std::{
     fs, io,
@@ -9,29 +6,24 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// First line of every file that this program writes.
+/// The first line of every generated file, which marks it as safe to overwrite.
 pub(super) const MARK: &str = "# Written by `simulator serve`.";
 
-/// Why there is no kubeconfig.
+/// An error writing the kubeconfig.
 #[derive(Debug, thiserror::Error)]
 pub enum KubeconfigFailed {
-    /// It might be somebody's real one.
+    /// The file exists and was not written by the simulator, so it may be a real kubeconfig.
     #[error(
         "write the kubeconfig: {0} exists and was not written by `simulator serve`; \
          name another file with --kubeconfig, or remove it"
     )]
     SomebodyElses(PathBuf),
-    /// The file system refuses.
+    /// The file could not be read or written.
     #[error("write the kubeconfig {path}: {source}; name another file with --kubeconfig")]
-    Write {
-        /// The file.
-        path: PathBuf,
-        /// What the system says.
-        source: io::Error,
-    },
+    Write { path: PathBuf, source: io::Error },
 }
 
-/// Whether there is no such file yet, or this program wrote it.
+/// Whether `path` does not exist or was written by this program.
 pub(super) fn may_write(path: &Path) -> io::Result<bool> {
     match fs::read_to_string(path) {
         Ok(present) => Ok(present.starts_with(MARK)),
@@ -43,7 +35,7 @@ pub(super) fn may_write(path: &Path) -> io::Result<bool> {
 /// Writes a kubeconfig for the API server at `address`.
 ///
 /// # Errors
-/// When the file cannot be written, or is not ours.
+/// If the file cannot be written, or exists and was not written by this program.
 pub fn write(path: &Path, address: SocketAddr) -> Result<(), KubeconfigFailed> {
     let failed = |source| KubeconfigFailed::Write { path: path.to_owned(), source };
     if !may_write(path).map_err(failed)? {
@@ -52,11 +44,11 @@ pub fn write(path: &Path, address: SocketAddr) -> Result<(), KubeconfigFailed> {
     fs::write(path, content(address)).map_err(failed)
 }
 
-/// Removes the kubeconfig that [`write`] wrote: it leads nowhere any more.
+/// Removes the kubeconfig at `path` if this program wrote it.
 pub fn remove(path: &Path) {
     let ours = fs::read_to_string(path).is_ok_and(|present| present.starts_with(MARK));
     if ours {
-        // Who cannot remove it finds out that nobody answers there.
+        // A leftover file is harmless: clients just fail to connect.
         let _ = fs::remove_file(path);
     }
 }

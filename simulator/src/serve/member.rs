@@ -1,9 +1,7 @@
-//! One simulated member as a process of its own: `simulator etcd VERSION FLAGS...`.
+//! Implements `simulator etcd VERSION FLAGS...`, which runs one simulated etcd member as a process.
 //!
-//! Owns: the network of one host that it runs on, its log on stderr, signals and its exit code.
-//! Always holds: it takes the flags and the environment of etcd, listens where they say, and ends
-//! as etcd would. What it stores ends with it: there is no data dir on the machine's disk.
-//! Deliberately does not know: clusters; it finds its peers as any member does.
+//! It takes etcd's flags and environment variables, logs to stderr and exits with etcd's exit codes. Its data is kept
+//! only in memory.
 
 use std::{collections::BTreeMap, io, net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -21,31 +19,30 @@ use crate::{
     trace::Trace,
 };
 
-/// How often the log is looked at.
+/// The interval at which new log lines are printed.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// Why no member runs.
+/// An error that prevents `simulator etcd` from starting the member.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberFailed {
-    /// Its URLs do not name one IPv4 address of this machine.
+    /// The host in `--listen-client-urls` is not an IPv4 address.
     #[error(
         "find the address of the member: --listen-client-urls must have one IPv4 address, for \
          example http://127.0.0.9:2379"
     )]
     Address,
-    /// There is no address for it.
+    /// The member's network host could not be created.
     #[error("start the member: {0}")]
     Start(#[source] io::Error),
-    /// Signals cannot be received.
-    #[error("wait for SIGTERM: {0}")]
+    /// The signal handlers could not be installed.
+    #[error("install the SIGINT and SIGTERM handlers: {0}")]
     Signals(#[source] io::Error),
 }
 
-/// Runs a member until it ends, and gives its exit code. Call it inside a current-thread runtime
-/// with IO.
+/// Runs a member until it exits, and returns its exit code. Call it inside a current-thread runtime with I/O enabled.
 ///
 /// # Errors
-/// When it cannot be started at all. What etcd itself refuses is an exit code.
+/// If the member cannot be launched. Errors that etcd itself reports become an exit code instead.
 pub async fn run_member(
     version: Version,
     flags: Vec<String>,
@@ -54,7 +51,7 @@ pub async fn run_member(
 ) -> Result<i32, MemberFailed> {
     let mut terminate = signal(SignalKind::terminate()).map_err(MemberFailed::Signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(MemberFailed::Signals)?;
-    #[expect(clippy::disallowed_methods, reason = "a world in real time begins now")]
+    #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, 1);
     let start = Launch {
@@ -63,13 +60,13 @@ pub async fn run_member(
         files: BTreeMap::new(),
         disks: BTreeMap::new(),
         version,
-        // Members of one cluster must not draw alike, and two starts of one member neither.
+        // The seed must differ between members, and between restarts of one member.
         seed: Seed(u64::from(std::process::id())).derive(&clock.now().to_string()).0,
         label: "member".to_owned(),
     };
     let address = match start.listens_on() {
         Some(host) => host.parse().map_err(|_| MemberFailed::Address)?,
-        // It refuses to start in its own words.
+        // The flags are invalid; let the member start and report etcd's own error.
         None => Ipv4Addr::LOCALHOST,
     };
     let net = Arc::new(LoopbackNet::on([address], trace.clone()));
@@ -91,7 +88,7 @@ pub async fn run_member(
     }
 }
 
-/// Names as the machine knows them.
+/// Resolves names with this machine's system resolver.
 struct OfTheMachine;
 
 impl Resolve for OfTheMachine {
@@ -102,7 +99,7 @@ impl Resolve for OfTheMachine {
     }
 }
 
-/// How much of the log was printed: it is a window that moves.
+/// Prints the new lines of a sliding log window, by remembering the previous window.
 #[derive(Default)]
 struct Told(Vec<String>);
 
@@ -111,7 +108,7 @@ impl Told {
         let known = (0..=self.0.len()).find(|from| lines.starts_with(&self.0[*from..]));
         let known = known.map_or(0, |from| self.0.len() - from);
         for line in &lines[known..] {
-            // Nobody reads any more: that is no reason to stop.
+            // Keep running even if stderr is closed.
             let _ = writeln!(err, "{line}");
         }
         self.0 = lines;

@@ -1,8 +1,5 @@
-//! A world in real time for people: `simulator serve`.
-//!
-//! Owns: the listener that kubectl talks to, the kubeconfig, signals, and what is printed.
-//! [`run_member`] is one etcd member alone.
-//! Always holds: when it ends, by itself or by a signal, nothing of it runs on.
+//! Implements `simulator serve`, which runs a simulated cluster in real time for interactive use, and `simulator etcd`
+//! ([`run_member`]).
 
 mod etcd;
 mod hosts;
@@ -35,63 +32,59 @@ use crate::{
     world::{Platform, SimWorld, WorldOptions},
 };
 
-/// Lines of the trace that are kept.
+/// The maximum number of trace lines kept in memory.
 const KEEP_LINES: usize = 10_000;
 
-/// Between two looks at what is to be told.
+/// The interval at which new trace lines are printed and the hosts file is updated.
 const LOOKS_EVERY: Duration = Duration::from_millis(200);
 
-/// How to serve.
+/// Configuration for [`serve`].
 #[derive(Clone, Debug)]
 pub struct ServeOptions {
-    /// Where the API server listens.
+    /// The address on which the API server listens.
     pub listen: SocketAddr,
-    /// The kubeconfig to write.
+    /// The path of the kubeconfig to write.
     pub kubeconfig: PathBuf,
     /// Number of nodes.
     pub nodes: usize,
-    /// etcd clusters beside it.
+    /// The standalone etcd clusters to run outside Kubernetes.
     pub etcd: Vec<ClusterSpec>,
-    /// The root of all randomness.
+    /// The seed for all random choices.
     pub seed: u64,
     /// Whether to print the trace.
     pub verbose: bool,
 }
 
-/// Why a world is not served any more.
+/// An error that stops `simulator serve`.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeFailed {
-    /// The address is taken, or not one of this machine.
+    /// The listen address is in use or does not belong to this machine.
     #[error("listen on {address}: {source}; choose another address with --listen")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// What the system says.
-        source: io::Error,
-    },
-    /// No kubeconfig.
+    Listen { address: SocketAddr, source: io::Error },
+    /// The kubeconfig could not be written.
     #[error(transparent)]
     Kubeconfig(#[from] KubeconfigFailed),
-    /// No hosts file.
+    /// The hosts file could not be written.
     #[error(transparent)]
     Hosts(#[from] HostsFailed),
-    /// The loopback has no addresses for pods.
-    #[error("start the world: {0}")]
+    /// The simulated cluster could not start, for example for lack of loopback addresses.
+    #[error("start the simulated cluster: {0}")]
     World(#[source] io::Error),
-    /// Signals cannot be received.
-    #[error("wait for Ctrl-C: {0}")]
+    /// The signal handlers could not be installed.
+    #[error("install the SIGINT and SIGTERM handlers: {0}")]
     Signals(#[source] io::Error),
-    /// A part of the world stopped working, which is a bug in it.
+    /// The simulated control plane crashed, which is a bug in the simulator.
     #[error(
-        "go on: the simulated control plane crashed, which is a bug; the log above has the panic"
+        "keep serving: the simulated control plane crashed. This is a bug; see the panic in the \
+         log above"
     )]
     Broken,
 }
 
-/// Serves a world until Ctrl-C or SIGTERM. Call it inside a current-thread runtime with IO.
+/// Runs a simulated cluster until Ctrl-C or SIGTERM. Call it inside a current-thread runtime with I/O enabled.
 ///
 /// # Errors
-/// When it cannot start, or breaks.
+/// If the cluster cannot start, or its control plane crashes.
 pub async fn serve(
     options: &ServeOptions,
     out: &mut (dyn Write + Send),
@@ -99,17 +92,17 @@ pub async fn serve(
     serve_with_hosts(options, None, out).await
 }
 
-/// The same, with a hosts file in which programs beside the world find its pods and Services.
+/// Like [`serve`], but also maintains a hosts file so that outside programs can resolve pods and Services.
 ///
 /// # Errors
-/// When it cannot start, or breaks.
+/// If the cluster cannot start, or its control plane crashes.
 pub async fn serve_with_hosts(
     options: &ServeOptions,
     hosts: Option<&Path>,
     out: &mut (dyn Write + Send),
 ) -> Result<(), ServeFailed> {
     let listen_failed = |source| ServeFailed::Listen { address: options.listen, source };
-    // First of all, so that a signal during the start is not lost.
+    // Install the handlers first, so that a signal during startup is not lost.
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeFailed::Signals)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(ServeFailed::Signals)?;
     let listener = Outside::bind(options.listen).await.map_err(listen_failed)?;
@@ -119,7 +112,7 @@ pub async fn serve_with_hosts(
     sim.world.serve_api_on(Box::new(listener));
     let mut hosts = hosts.map(HostsFile::create).transpose()?;
     kubeconfig::write(&options.kubeconfig, address)?;
-    // Nobody reads any more: that is no reason to stop serving.
+    // Keep serving even if the output is closed.
     let _ = greet(out, address, options, &clusters);
 
     let mut told = 0;
@@ -130,7 +123,7 @@ pub async fn serve_with_hosts(
             () = sim.world.broken() => return Err(ServeFailed::Broken),
             gone = clusters.next_end() => {
                 let words = gone.exit.last_words.last().cloned().unwrap_or_default();
-                let _ = writeln!(out, "{} ended with code {}: {words}", gone.name, gone.exit.code);
+                let _ = writeln!(out, "{} exited with code {}: {words}", gone.name, gone.exit.code);
             }
             () = tokio::time::sleep(LOOKS_EVERY), if options.verbose || hosts.is_some() => {
                 if options.verbose {
@@ -143,12 +136,16 @@ pub async fn serve_with_hosts(
         }
     }
     kubeconfig::remove(&options.kubeconfig);
-    let _ = writeln!(out, "\nThe world is gone, and {} with it.", options.kubeconfig.display());
+    let _ = writeln!(
+        out,
+        "\nStopped the simulated cluster and removed {}.",
+        options.kubeconfig.display()
+    );
     Ok(())
 }
 
 async fn start(options: &ServeOptions) -> io::Result<(SimWorld, Clusters)> {
-    #[expect(clippy::disallowed_methods, reason = "a world in real time begins now")]
+    #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, KEEP_LINES);
     let net = Arc::new(LoopbackNet::claim(trace.clone())?);
@@ -182,11 +179,11 @@ Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
     for (spec, urls) in &clusters.shown {
         writeln!(
             out,
-            "{spec} listen beside it:\n\n  export ETCDCTL_ENDPOINTS={}\n",
+            "A standalone cluster with {spec} is also running:\n\n  export ETCDCTL_ENDPOINTS={}\n",
             urls.join(",")
         )?;
     }
-    writeln!(out, "Ctrl-C ends it; nothing is kept.")?;
+    writeln!(out, "Ctrl-C stops the simulator and discards all data.")?;
     out.flush()
 }
 

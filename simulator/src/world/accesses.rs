@@ -1,26 +1,24 @@
-//! What a client has asked of the API server, as RBAC sees it.
+//! Derives the RBAC permission that an API request needs from its method and path, as the real authorizer does.
 //!
-//! Owns: verbs, groups and resources of requests.
-//! Always holds: a request is judged as the real authorizer does, by its path and method; an apply
-//! that makes an object needs `create` besides `patch`.
+//! A server-side apply that creates an object needs `create` as well as `patch`.
 
 use http::{Method, StatusCode, Uri};
 
-/// One kind of access.
+/// The RBAC attributes of an API request: verb, group, resource and namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Access {
-    /// get, list, watch, create, update, patch, delete, deletecollection.
+    /// The RBAC verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
     pub verb: &'static str,
     /// API group; empty for the core group.
     pub group: String,
-    /// Resource, with its subresource if one is asked for: `etcdclusters/status`.
+    /// The resource, including any subresource, such as `etcdclusters/status`.
     pub resource: String,
-    /// The namespace, or None when all of them are asked for.
+    /// The namespace, or `None` for a cluster-wide request.
     pub namespace: Option<String>,
 }
 
 impl Access {
-    /// What a request asks for; None when it is not about resources.
+    /// Returns the access that a request needs, or `None` for a non-resource request.
     pub(super) fn asked(method: &Method, uri: &Uri) -> Option<Self> {
         let path = Path::parse(uri.path())?;
         let query = uri.query().unwrap_or_default();
@@ -39,7 +37,7 @@ impl Access {
         Some(Self { verb, group: path.group, resource: path.resource, namespace: path.namespace })
     }
 
-    /// What the answer shows that the request needed besides.
+    /// Returns the additional `create` access if the response shows that a patch created the object.
     pub(super) fn answered(&self, code: StatusCode) -> Option<Self> {
         (self.verb == "patch" && code == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })

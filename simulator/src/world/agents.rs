@@ -1,8 +1,5 @@
-//! Pods in which the operator's own image runs: they make backups, and fetch them.
-//!
-//! Owns: what such a program is handed: clients on its pod's host, and the folders that are mounted there.
-//! Always holds: the program is the operator's, unmodified.
-//! Deliberately does not know: what it does with them.
+//! Runs the operator's unmodified backup and restore agents in simulated pods, with clients on the pod's host and
+//! access to its volumes.
 
 use std::{
     collections::BTreeMap,
@@ -42,19 +39,19 @@ use crate::{
     runtime::{Ended, Errand, EtcdImages, Images, Process, Start},
 };
 
-/// The image of the operator in simulated worlds.
+/// The operator's container image in simulated worlds.
 pub const OPERATOR_IMAGE: &str = "etcd-operator:dev";
 
-/// The wire under all such programs, if there is one.
+/// The optional interceptor for the calls of all agent pods.
 pub(super) type AgentsWire = Arc<OnceLock<Arc<dyn Wire>>>;
 
-/// What such a program finds in place of a folder that is mounted at a path.
+/// A function that wraps or replaces the volume that an agent sees at a mount path.
 pub type InPlaceOf = dyn Fn(&str, Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync;
 
-/// What is between all such programs and their folders, if anything is.
+/// The optional [`VolumeWrapper`] applied to the volumes of all agent pods.
 pub(super) type BetweenFolders = Arc<OnceLock<Arc<InPlaceOf>>>;
 
-/// etcd's images, and the operator's.
+/// Provides the etcd images and the operator's agent image.
 pub(super) struct AllImages {
     pub(super) etcd: EtcdImages,
     pub(super) net: Arc<dyn Net>,
@@ -63,7 +60,7 @@ pub(super) struct AllImages {
     pub(super) between: BetweenFolders,
 }
 
-/// The operator's command line, as far as pods use it.
+/// The subset of the operator's command line that agent pods use.
 #[derive(Parser)]
 struct CommandLine {
     #[command(subcommand)]
@@ -179,7 +176,7 @@ fn folder(
     Ok(Arc::new(Folder(disk.clone())))
 }
 
-/// The files of a Secret that is mounted at a path.
+/// Returns an in-memory store with the files of the Secret mounted at `path`.
 fn mounted(
     files: &BTreeMap<String, Vec<u8>>,
     path: &str,
@@ -188,13 +185,13 @@ fn mounted(
     for (file, content) in files {
         if let Some(name) = file.strip_prefix(&above) {
             let put = folder.put(&Path::from(name), content.clone().into()).now_or_never();
-            put.expect("memory is written at once")?;
+            put.expect("in-memory writes complete immediately")?;
         }
     }
     Ok(Arc::new(folder))
 }
 
-/// A mounted folder. A data dir in it is shown as the one file that every data dir has.
+/// A mounted volume as an `ObjectStore`. Each etcd data directory appears as a single `member/snap/db` file.
 #[derive(Clone, Debug)]
 struct Folder(Disk);
 

@@ -1,7 +1,5 @@
-//! How often a client called Kubernetes and etcd.
-//!
-//! Owns: the counters, and the layers that count requests as they leave.
-//! Always holds: every request that leaves a counted client is counted once, also when it fails.
+//! Tower layers that count a client's calls to Kubernetes and etcd. Each request is counted once when it is sent, even
+//! if it fails.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,39 +14,39 @@ use tower::{Layer, Service};
 
 use super::Access;
 
-/// Methods of etcd that only ask, by the last part of their path. Listing alarms is one; raising and
-/// disarming them has the same name, so it is not told apart.
+/// The gRPC methods of etcd that count as reads. `Alarm` is included because listing alarms cannot be distinguished by
+/// name from raising or disarming them.
 pub const ETCD_READS: [&str; 7] =
     ["Range", "MemberList", "Status", "Hash", "HashKV", "Watch", "Alarm"];
 
-/// Calls that one client has made.
+/// The number of Kubernetes and etcd calls that a client has made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Calls {
     /// Requests to the API server, by verb and resource: `PATCH statefulsets/scale`.
     pub kubernetes: BTreeMap<String, u64>,
     /// Calls to etcd members, by method: `MemberAdd`.
     pub etcd: BTreeMap<String, u64>,
-    /// What of the API server it has used, as roles name it.
+    /// The RBAC permissions that the client's requests needed.
     pub accesses: BTreeSet<Access>,
 }
 
-/// Counts the calls of one client; a clone counts into the same place.
+/// Counts the calls of one client. Clones share the same counts.
 #[derive(Clone, Default)]
 pub struct Counter(Arc<Mutex<Calls>>);
 
 impl Counter {
-    /// What was counted so far.
+    /// Returns the counts so far.
     #[must_use]
     pub fn calls(&self) -> Calls {
         self.0.lock().clone()
     }
 
-    /// A layer that counts requests to the API server.
+    /// Returns a layer that counts requests to the API server.
     pub(super) fn kubernetes(&self) -> CountLayer {
         CountLayer { counter: self.clone(), count: count_kubernetes }
     }
 
-    /// A layer that counts calls to etcd.
+    /// Returns a layer that counts calls to etcd.
     pub(super) fn etcd(&self) -> CountLayer {
         CountLayer { counter: self.clone(), count: count_etcd }
     }
@@ -62,13 +60,13 @@ fn count_kubernetes(calls: &mut Calls, method: &Method, uri: &Uri) {
     *calls.kubernetes.entry(format!("{verb} {}", resource(uri.path()))).or_default() += 1;
 }
 
-/// The gRPC method: the last segment of `/etcdserverpb.Cluster/MemberAdd`.
+/// Counts a call under its gRPC method, such as `MemberAdd` for `/etcdserverpb.Cluster/MemberAdd`.
 fn count_etcd(calls: &mut Calls, _: &Method, uri: &Uri) {
     let method = uri.path().rsplit('/').next().unwrap_or_default();
     *calls.etcd.entry(method.to_owned()).or_default() += 1;
 }
 
-/// `pods`, `statefulsets/scale`: the resource and subresource of an API path.
+/// Returns the resource and subresource of an API path, such as `pods` or `statefulsets/scale`.
 pub(super) fn resource(path: &str) -> String {
     let mut segments = path.split('/').filter(|segment| !segment.is_empty());
     match segments.next() {
@@ -88,7 +86,7 @@ pub(super) fn resource(path: &str) -> String {
     }
 }
 
-/// Counts what passes.
+/// A tower layer that counts requests in a [`CallCounter`].
 #[derive(Clone)]
 pub(super) struct CountLayer {
     counter: Counter,

@@ -1,8 +1,4 @@
-//! Unmodified clients on a world's network.
-//!
-//! Owns: the HTTP stack under `kube::Client` and `etcd_client::Client`.
-//! Always holds: what is above the stack is the published crate, as the live operator uses it.
-//! Deliberately does not know: what the clients are used for.
+//! Builds unmodified `kube::Client` and `etcd_client::Client` instances on top of a world's network.
 
 use etcd_client::{Channel, Client, Error};
 use http::{HeaderValue, Request, Response, header::USER_AGENT};
@@ -27,28 +23,28 @@ use super::{
     wire::{AnyBody, Line, WireLayer},
 };
 
-/// Who calls the API server, and from where.
+/// The parameters for building a Kubernetes client on a simulated host.
 pub(super) struct Caller<'a> {
     pub(super) connector: Connector,
     /// `HOST:PORT` of the API server.
     pub(super) server: &'a str,
-    /// How the client names itself to it.
+    /// The client's `User-Agent` header.
     pub(super) agent: &'static str,
     pub(super) counter: &'a Counter,
 }
 
-/// A plain Kubernetes client.
+/// Creates a Kubernetes client without retries or an interceptor.
 ///
 /// # Panics
-/// When the server is none, or the agent cannot be an HTTP header.
+/// If the server address or the user agent is invalid.
 pub(super) fn kube_client(caller: Caller<'_>) -> kube::Client {
     kube::Client::new(reaches(caller, None, Some(false)), "default")
 }
 
-/// The operator's client, with all that is between it and the network in a live one.
+/// Creates the operator's Kubernetes client, with the same middleware as in production.
 ///
 /// # Panics
-/// When the server is none.
+/// If the server address is invalid.
 pub(super) fn operator_client(
     caller: Caller<'_>,
     line: Option<Line>,
@@ -59,8 +55,8 @@ pub(super) fn operator_client(
     client::client(reaches, metrics, &ServerClock::default())
 }
 
-/// What kube itself puts between a client and its connections, on the connector's host. It asks again by itself as the
-/// operator has it, unless something else is said; that is above what counts and rules calls: each try is one.
+/// Builds the HTTP stack under a `kube::Client`. `asks_again` overrides the operator's retry setting. Retries happen
+/// above the counter and interceptor, so each attempt is a separate call.
 fn reaches(
     caller: Caller<'_>,
     line: Option<Line>,
@@ -73,7 +69,8 @@ fn reaches(
 > + Send
 + use<> {
     let url = format!("http://{}", caller.server);
-    let config = kube::Config::new(url.parse().expect("made of a host name and a port"));
+    let config =
+        kube::Config::new(url.parse().expect("the API server address is a valid host:port"));
     let config = client::configured(config);
     let asks_again = asks_again.unwrap_or(config.default_retry);
     let agent = HeaderValue::from_static(caller.agent);
@@ -93,11 +90,10 @@ fn reaches(
         .service(http)
 }
 
-/// A client of the one etcd member that listens on `host:port`, with the limits that the live
-/// operator has.
+/// Connects to the etcd member at `host:port`, with the operator's production timeouts.
 ///
 /// # Errors
-/// When the member cannot be reached.
+/// If the member cannot be reached.
 pub(super) async fn dial_etcd(
     connector: Connector,
     host: &str,

@@ -1,8 +1,4 @@
-//! How unmodified clients reach a host by name.
-//!
-//! Owns: the connector that kube's and etcd's HTTP clients are built on.
-//! Always holds: a dial ends after the connector's time limit, whatever happened to the other side.
-//! Deliberately does not know: what is said on the connection.
+//! The connector through which the Kubernetes and etcd clients reach simulated hosts by name.
 
 use std::{
     fmt,
@@ -24,10 +20,10 @@ use tower::Service;
 use super::names::Names;
 use crate::net::{HostId, Net, Stream};
 
-/// Time allowed for opening a connection unless said otherwise; a lost node answers nothing at all.
+/// The default connect timeout. One is needed because a lost node never responds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Opens connections from one host.
+/// Opens connections from one simulated host, with name resolution, a timeout and optional TLS.
 #[derive(Clone)]
 pub struct Connector {
     net: Arc<dyn Net>,
@@ -38,28 +34,28 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// The way from a host to others.
+    /// Creates a connector for the host `from`.
     #[must_use]
     pub fn new(net: Arc<dyn Net>, names: Names, from: HostId) -> Self {
         Self { net, names, from, limit: CONNECT_TIMEOUT, tls: None }
     }
 
-    /// The same with another time limit.
+    /// Sets the connect timeout.
     #[must_use]
     pub fn within(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
 
-    /// The same over TLS.
+    /// Sets the TLS configuration. `None` means plaintext.
     #[must_use]
     pub fn over_tls(self, tls: Option<TlsClient>) -> Self {
         Self { tls, ..self }
     }
 
-    /// Connects to `host:port`, where host is a name or an address.
+    /// Connects to `host:port`, where `host` is a name or an IP address.
     ///
     /// # Errors
-    /// As a dialling process would see it: no such host, refused, timed out.
+    /// If the name does not resolve, or the connection is refused or times out.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<Stream> {
         let to = self.names.find(host, port)?;
         let dialled = async {
@@ -100,12 +96,12 @@ impl Service<Uri> for Connector {
     }
 }
 
-/// `host` as an address, when it is one; brackets around IPv6 are allowed.
+/// Parses `host` as an IP address, allowing brackets around IPv6.
 pub(super) fn literal(host: &str) -> Option<IpAddr> {
     host.trim_matches(['[', ']']).parse().ok()
 }
 
-/// One address of many, the first: DNS has put them in the order to use.
+/// Returns the first resolved address with `port`, or a "no such host" error if there is none.
 pub(super) fn first(addresses: &[IpAddr], host: &str, port: u16) -> io::Result<SocketAddr> {
     let ip = addresses.first().ok_or_else(|| {
         io::Error::new(io::ErrorKind::NotFound, format!("lookup {host}: no such host"))

@@ -1,7 +1,6 @@
-//! A pod of the operator's image that runs for long: it follows a cluster and tells how far it is.
+//! The process of the long-running log archiver pod, with its HTTP status endpoint and graceful shutdown.
 //!
-//! Owns: its way to be asked, and its end, for which it has some time.
-//! Always holds: what it answers is its own; the kubelet asks over the network unless nothing there is broken.
+//! The kubelet's probes call the handler directly, unless a network fault is active.
 
 use std::{
     io,
@@ -20,19 +19,19 @@ use crate::{
     runtime::{Errand, Process},
 };
 
-/// What it answers, once it does.
+/// The log archiver's HTTP handler, set once it starts serving.
 #[derive(Clone, Default)]
 pub(super) struct Answers(Arc<OnceLock<Page>>);
 
 impl Answers {
-    /// Serves on its pod's host.
+    /// Returns a callback that serves the log archiver's HTTP handler on `host`.
     pub(super) fn served_on(&self, net: &Arc<dyn Net>, host: HostId) -> Arc<ServePage> {
         let (slot, net) = (self.clone(), Arc::clone(net));
         Arc::new(move |address: SocketAddr, page: Page| {
             let (slot, net) = (slot.clone(), Arc::clone(&net));
             Box::pin(async move {
                 let mut listener = net.bind(host, address.port()).await?;
-                // It is told once.
+                // The agent registers its handler only once.
                 let _ = slot.0.set(Arc::clone(&page));
                 let on_host = Arc::clone(&net);
                 let serving = async move {
@@ -47,19 +46,19 @@ impl Answers {
     }
 }
 
-/// SIGTERM for it, and what it waits for.
+/// Returns a sender that signals SIGTERM, and the future with which the agent waits for it.
 pub(super) fn stop() -> (watch::Sender<bool>, Stop) {
     let (sender, mut asked) = watch::channel(false);
     let stop = async move {
         if asked.wait_for(|it| *it).await.is_err() {
-            // Nobody is left who could ask.
+            // The sender was dropped, so SIGTERM can never arrive.
             std::future::pending::<()>().await;
         }
     };
     (sender, stop.boxed().shared())
 }
 
-/// The program as its container has it.
+/// The container process of the log archiver.
 pub(super) struct Follower {
     pub(super) running: Errand,
     pub(super) stop: watch::Sender<bool>,

@@ -1,9 +1,7 @@
-//! The way into a world for a program that runs outside of it.
+//! Proxies the real TCP connections of an external program onto the world's network, as if they came from a host there.
 //!
-//! Owns: carrying a real connection on over the world's network, as one of a host there.
-//! Always holds: requests to the API server and plain gRPC pass the tap, as those of clients in this process do; of
-//! everything else, TLS too, only bytes are seen.
-//! Deliberately does not know: how the program comes to connect here.
+//! API server requests and plaintext gRPC calls are counted and intercepted like those of in-process clients.
+//! Everything else, including TLS, is forwarded as bytes.
 
 use std::{net::SocketAddr, pin::pin, time::Duration};
 
@@ -28,30 +26,30 @@ use super::{
 };
 use crate::{kubernetes::api::json_of_protobuf, net::Stream};
 
-/// Calls of etcd that go on, and so are not waited for as a whole.
+/// The streaming etcd methods, which bypass the interceptor because it buffers whole responses.
 const STREAMS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
-/// The gateway answers the program's pings, so it has to notice a silent member in its place. This is the least
-/// that gRPC in Go allows between two of them.
+/// The HTTP/2 keepalive interval and timeout, equal to grpc-go's minimum. The gateway answers the program's pings
+/// itself, so it must detect an unresponsive member on the program's behalf.
 const PING: Duration = Duration::from_secs(10);
 
-/// Carries the connections of one program.
+/// A proxy from one external program into the world's network.
 #[derive(Clone)]
 pub struct Gateway {
-    /// The way on from the program's host.
+    /// Opens connections from the program's simulated host.
     pub connector: Connector,
-    /// What counts and rules its calls, if anything does.
+    /// Counts and intercepts the program's calls, if set.
     pub tap: Option<Tap>,
 }
 
 impl Gateway {
-    /// The ports that lead somewhere: the API server's, and etcd's for clients, peers and metrics.
+    /// The proxied ports: the API server's, and etcd's client, peer and metrics ports.
     pub const PORTS: [u16; 4] = [API_PORT, 2379, 2380, 2381];
 
-    /// Carries a connection to the address that was dialled, until one side ends it.
+    /// Proxies a connection to the address that the program dialed, until either side closes it.
     ///
     /// # Errors
-    /// When either side breaks it, or nobody is there; the program finds it closed.
+    /// If the target is unreachable or either side fails. The program sees a closed connection.
     pub async fn carry(self, mut caller: TcpStream) -> Result<(), BoxError> {
         let to = caller.local_addr()?;
         caller.set_nodelay(true)?;
@@ -62,7 +60,7 @@ impl Gateway {
         let mut first = [0; 3];
         caller.peek(&mut first).await?;
         match &self.tap {
-            // How HTTP/2 begins.
+            // The HTTP/2 connection preface starts with `PRI`.
             Some(tap) if first == *b"PRI" => grpc(caller, called, tap).await,
             _ => Ok(copy_bidirectional(&mut caller, &mut called).await.map(drop)?),
         }
@@ -87,7 +85,7 @@ async fn kubernetes(
     Ok(server::conn::http1::Builder::new().serve_connection(TokioIo::new(caller), service).await?)
 }
 
-/// Whoever is on the wire reads JSON; clients in Go send protobuf where they can.
+/// Converts a protobuf request body to JSON. Go clients send protobuf where they can, but interceptors read JSON.
 async fn in_json(
     request: Request<Incoming>,
     to: SocketAddr,
@@ -104,7 +102,8 @@ async fn in_json(
 }
 
 async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxError> {
-    // A client in Go takes a member for ready once it has heard of it, and passes over one that is silent.
+    // A Go client considers a member ready once it receives data from it, and skips a silent one. So wait for the
+    // member's first byte before serving.
     let (mut from_member, to_member) = tokio::io::split(called);
     let (to_client, mut heard) = tokio::io::duplex(64 << 10);
     let (sender, member) = client::conn::http2::Builder::new(TokioExecutor::new())
@@ -139,13 +138,13 @@ async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxErr
         () = async { drop(hears.await); std::future::pending().await } => {}
         ended = &mut program => return Ok(ended?),
     }
-    // Answers that the member gave before it went are still passed on.
+    // Still forward the responses that the member sent before it disconnected.
     program.as_mut().graceful_shutdown();
     Ok(timeout(PING, program).await??)
 }
 
-/// An error of gRPC is headers alone, or Go takes it for a broken stream; and a connection that broke is
-/// `UNAVAILABLE`, on which clients ask again.
+/// Adapts a response for grpc-go. A gRPC error must be headers only, or Go treats it as a broken stream. A connection
+/// error becomes `UNAVAILABLE`, which clients retry.
 fn as_go_expects(
     answer: Result<Response<AnyBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {

@@ -1,8 +1,5 @@
-//! The Kubernetes of a world, as those who run the world see it.
-//!
-//! Owns: the API server's process, the CRD, power of nodes, and names derived from objects.
-//! Always holds: what is done here is what an administrator or an accident could do.
-//! Deliberately does not know: what users do; they have clients.
+//! Administrative operations and faults on a world's Kubernetes cluster: starting API servers, installing CRDs, and
+//! powering off or removing nodes.
 
 use std::{
     io,
@@ -30,7 +27,7 @@ use crate::{
     net::{Guard, HostId, Listener},
 };
 
-/// cert-manager's authorities sign as those of the operator do.
+/// Signs a certificate for the simulated cert-manager, using the operator's own CA code.
 pub(super) fn sign(authority: Pair, names: &[String], now: Timestamp) -> Result<Pair, String> {
     let Pair { certificate, key } = authority;
     let signed = ::operator::tls::Pair { certificate, key }.sign_server(names, now);
@@ -38,13 +35,13 @@ pub(super) fn sign(authority: Pair, names: &[String], now: Timestamp) -> Result<
     Ok(Pair { certificate: signed.certificate, key: signed.key })
 }
 
-/// The names that a control plane makes.
+/// Creates the resolver for the control plane's DNS records and Services.
 pub(super) fn names(plane: &ControlPlane, clock: Clock) -> Names {
     let dns = ClusterDns::new(plane.zone(), clock);
     Names::new(Arc::new(dns), Arc::new(NodeProxy { proxy: plane.proxy(), clock }))
 }
 
-/// Who may open connections to pods.
+/// Returns a connection filter that enforces NetworkPolicies.
 pub(super) fn guard(plane: &ControlPlane) -> Guard {
     let firewall = plane.firewall();
     Arc::new(move |from, to| firewall.lock().admits(from, to))
@@ -69,24 +66,24 @@ impl Services for NodeProxy {
 }
 
 impl World {
-    /// The host of the API server.
+    /// Returns the network host of the API server.
     #[must_use]
     pub fn api_host(&self) -> HostId {
         self.inner.api_host
     }
 
-    /// Starts the API server's process, also again after its host was killed. What it has stored
-    /// is still there; its clients have to connect again.
+    /// Starts the API server, or restarts it after its host was killed. Stored objects survive, but clients must
+    /// reconnect.
     ///
     /// # Errors
-    /// When the port is taken, because it runs already.
+    /// If the API server is already running.
     pub async fn start_api_server(&self) -> io::Result<()> {
         let listener = self.net().bind(self.inner.api_host, API_PORT).await?;
         self.serve_api_on(listener);
         Ok(())
     }
 
-    /// Lets the API server listen somewhere else too.
+    /// Also serves the API on `listener`.
     pub fn serve_api_on(&self, listener: Box<dyn Listener>) {
         self.serve_api_at(self.inner.api_host, listener, Arc::clone(&self.inner.api));
     }
@@ -101,11 +98,11 @@ impl World {
         self.net().spawn(host, Box::pin(serving));
     }
 
-    /// Starts another API server that knows the objects as they are now, and for ever. Gives its
-    /// host and its `HOST:PORT`.
+    /// Starts a second API server that serves a frozen snapshot of the current objects. Returns its host and its
+    /// `HOST:PORT`.
     ///
     /// # Errors
-    /// When there is no address left.
+    /// If the network has no free address.
     pub async fn start_stale_api_server(&self) -> io::Result<(HostId, String)> {
         let host = self.net().add_host("kube-apiserver-stale")?;
         let stale = self.with_api(|api| api.snapshot());
@@ -115,34 +112,34 @@ impl World {
         Ok((host, server))
     }
 
-    /// Stops controllers and kubelets where they are, or lets them go on. What runs goes on.
+    /// Pauses or resumes the controllers and kubelets. Running containers are not affected.
     pub fn set_control_plane_frozen(&self, frozen: bool) {
         self.inner.frozen.send_replace(frozen);
         let what = if frozen { "frozen" } else { "thawed" };
         self.trace().record("control-plane", what);
     }
 
-    /// Does something with the API server's state, past its network.
+    /// Runs `action` directly on the API server's state, bypassing the network.
     pub fn with_api<T>(&self, action: impl FnOnce(&mut ApiServer) -> T) -> T {
         action(&mut self.inner.api.lock())
     }
 
-    /// Installs the operator's CRDs, as an administrator does first.
+    /// Installs the operator's CRDs.
     ///
     /// # Errors
-    /// When it is installed already.
+    /// If they are already installed.
     pub fn install_crd(&self) -> Result<(), ApiError> {
-        /// It takes long to make, and is the same in every world.
+        /// Cached, because the CRDs are slow to generate and the same in every world.
         static CRDS: LazyLock<Vec<Value>> = LazyLock::new(|| apart(definitions));
         let now = self.clock().now();
         let mut crds = CRDS.iter().cloned();
         self.with_api(|api| crds.try_for_each(|crd| api.install(now, crd)))
     }
 
-    /// Installs cert-manager, where it is not there yet.
+    /// Installs cert-manager's CRDs, unless they already exist.
     ///
     /// # Errors
-    /// When the API server refuses its kinds.
+    /// If the API server rejects the CRDs.
     pub fn install_cert_manager(&self) -> Result<(), ApiError> {
         let now = self.clock().now();
         self.with_api(|api| {
@@ -154,19 +151,19 @@ impl World {
         })
     }
 
-    /// Switches a node, or its kubelet alone, off or on.
+    /// Sets the power state of a node, or of only its kubelet.
     pub fn set_power(&self, node: &str, power: Power) {
         self.with_machines(|plane, api, runtime, now| {
             plane.set_power(api, runtime, now, node, power);
         });
     }
 
-    /// Takes a node away for good, with its Node and its own disks.
+    /// Permanently removes a node, including its Node object and local disks.
     pub fn remove_node(&self, node: &str) {
         self.with_machines(|plane, api, runtime, now| plane.remove_node(api, runtime, now, node));
     }
 
-    /// Adds a new node in the zone of one that was there before.
+    /// Adds a new node in the same zone as the removed node `gone`.
     pub fn replace_node(&self, gone: &str) {
         self.with_machines(|plane, api, _, now| plane.replace_node(api, now, gone));
     }
@@ -175,25 +172,25 @@ impl World {
         &self,
         action: impl FnOnce(&mut ControlPlane, &mut ApiServer, &mut dyn ContainerRuntime, Timestamp),
     ) {
-        // Locks in the order that the control plane's driver takes them.
+        // Lock in the same order as the control plane's driver task, to avoid a deadlock.
         let mut api = self.inner.api.lock();
         let mut plane = self.inner.plane.lock();
         let mut runtime = self.inner.runtime.lock();
         action(&mut plane, &mut api, &mut *runtime, self.clock().now());
-        // What became due by this may be due long before anything that the driver waits for.
+        // Wake the driver: the change may have made work due before its next timer.
         self.inner.wake.notify_one();
     }
 }
 
-/// The parser of its rules makes tables that last as long as the process, so a server that nobody
-/// needs is the first to read them.
+/// Returns the operator's CRDs. Also installs them in a throwaway API server, so that the CEL parser initializes its
+/// process-wide tables outside any simulation.
 fn definitions() -> Vec<Value> {
     let crds = ::operator::api::crds();
     let crds = crds.map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
     let mut server = ApiServer::starting_at(0, Timestamp::UNIX_EPOCH);
     let now = Timestamp::UNIX_EPOCH;
     for crd in &crds {
-        // What is wrong with it is said where it is installed.
+        // The real installation reports any error.
         let _ = server.install(now, crd.clone());
     }
     crds.into()

@@ -1,11 +1,9 @@
-//! A whole world: Kubernetes, the pods on it, and clients of both, on one network.
+//! Assembles a simulated world: a Kubernetes cluster, its pods, and clients of both, on one network.
 //!
-//! Owns: how the parts are put together, and the names and hosts of the world itself.
-//! Always holds: parts reach each other over the network only; clients are unmodified.
-//! Deliberately does not know: whether time and network are simulated, and what runs in containers.
-//! It is handed a network, a clock and a container runtime.
+//! The caller supplies the network, clock and container runtime, which may be simulated or real. Clients are unmodified
+//! and reach servers only over that network.
 //!
-//! Reading order: this file, then [`clients`](World::kube_client), then [`Operator`].
+//! Start reading here, then see [`World::kube_client`] and [`Operator`].
 
 mod accesses;
 mod agents;
@@ -64,28 +62,28 @@ use crate::{
     trace::Trace,
 };
 
-/// Name of the API server.
+/// The DNS name of the API server.
 pub const API_SERVER: &str = "kubernetes.default.svc";
 /// Port of the API server.
 pub const API_PORT: u16 = 6443;
 
-/// What a world is made of.
+/// Configuration of a [`World`].
 #[derive(Clone, Debug)]
 pub struct WorldOptions {
-    /// The root of the world's randomness.
+    /// The seed from which all of the world's randomness is derived.
     pub seed: Seed,
     /// Number of nodes.
     pub nodes: usize,
-    /// How long the control plane takes for what it does.
+    /// The delays of the simulated control plane.
     pub timings: Timings,
-    /// Where volumes are, and what other nodes there are.
+    /// The volume topology, and whether there is a control plane node.
     pub places: Places,
     /// Taints and clocks of the worker nodes.
     pub workers: Workers,
 }
 
 impl WorldOptions {
-    /// Three nodes with the timings of a quiet cluster.
+    /// Creates options for three nodes with the timings of a lightly loaded cluster.
     #[must_use]
     pub fn new(seed: Seed) -> Self {
         let (timings, places, workers) = Default::default();
@@ -93,35 +91,36 @@ impl WorldOptions {
     }
 }
 
-/// What [`Platform`] is called in earlier builds.
+/// The former name of [`Platform`], kept for compatibility.
 pub type Ground = Platform;
-/// What [`RuntimeContext`] is called in earlier builds.
+/// The former name of [`RuntimeContext`], kept for compatibility.
 pub type Station = RuntimeContext;
 
-/// What a world stands on.
+/// The network, clock and trace on which a [`World`] runs.
 #[derive(Clone)]
 pub struct Platform {
-    /// The network that everything is on.
+    /// The network that connects all hosts.
     pub net: Arc<dyn Net>,
-    /// Calendar time.
+    /// The world's wall clock.
     pub clock: Clock,
-    /// The record of everything that happens.
+    /// The log of all requests, faults and state changes.
     pub trace: Trace,
 }
 
-/// What a container runtime is given by the world that it works for.
+/// The handles that a [`World`] passes to its container runtime.
 pub struct RuntimeContext {
-    /// The names that pods can look up.
+    /// The DNS resolver for pods.
     pub resolver: Arc<dyn Resolve>,
-    /// The same, with services.
+    /// The resolver that also routes Service addresses to endpoints.
     pub names: Names,
-    /// To be told whenever the runtime has something to observe.
+    /// The runtime notifies this when it has new container events for the kubelet.
     pub wake: Arc<Notify>,
     /// Enforces NetworkPolicies. It needs the addresses that probes come from.
     pub firewall: Arc<Mutex<Firewall>>,
 }
 
-/// A running world; a clone is another handle on the same one. It ends with its last handle.
+/// A running simulated Kubernetes cluster and its network. Clones share it, and it stops when the last clone is
+/// dropped.
 #[derive(Clone)]
 pub struct World {
     inner: Arc<Inner>,
@@ -134,12 +133,12 @@ struct Inner {
     api_host: HostId,
     plane: Arc<Mutex<ControlPlane>>,
     runtime: control_plane::Shared,
-    /// Wakes the driver.
+    /// Wakes the task that drives the control plane.
     wake: Arc<Notify>,
     driver: AbortHandle,
-    /// Whether the control plane stands still.
+    /// Whether the controllers and kubelets are paused.
     frozen: watch::Sender<bool>,
-    /// Closed when the driver has ended.
+    /// Closed when the control plane's driver task ends.
     driven: watch::Receiver<()>,
 }
 
@@ -150,11 +149,10 @@ impl Drop for Inner {
 }
 
 impl World {
-    /// Starts a world: its API server, controllers and kubelets, with the containers in the hands
-    /// of the runtime that `runtime` makes.
+    /// Starts the API server, controllers and kubelets. Containers run in the runtime that `runtime` creates.
     ///
     /// # Errors
-    /// When the network has no address for the API server.
+    /// If the network has no free address for the API server.
     pub async fn start<R: ContainerRuntime + 'static>(
         options: WorldOptions,
         platform: Platform,
@@ -200,50 +198,50 @@ impl World {
         Ok(world)
     }
 
-    /// Waits until the control plane has ended by itself, which is a bug.
+    /// Waits until the control plane task ends unexpectedly, which indicates a bug.
     pub async fn broken(&self) {
         let mut driven = self.inner.driven.clone();
         while driven.changed().await.is_ok() {}
     }
 
-    /// The network that everything is on.
+    /// Returns the network that connects all hosts.
     #[must_use]
     pub fn net(&self) -> &Arc<dyn Net> {
         &self.inner.platform.net
     }
 
-    /// Calendar time.
+    /// Returns the world's wall clock.
     #[must_use]
     pub fn clock(&self) -> &Clock {
         &self.inner.platform.clock
     }
 
-    /// The record of everything that happens.
+    /// Returns the log of all requests, faults and state changes.
     #[must_use]
     pub fn trace(&self) -> &Trace {
         &self.inner.platform.trace
     }
 
-    /// What the cluster's DNS knows, with the pods of a Service in place of its own address: that one leads
-    /// nowhere from outside.
+    /// Returns all cluster DNS records. Services map to their pods' addresses, because a cluster IP is unreachable from
+    /// outside.
     pub(crate) fn names_of_cluster(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
         let zone = self.inner.plane.lock().zone();
         zone.lock().names(self.clock().now())
     }
 
-    /// Every name that hosts of this world can look up.
+    /// Returns the name resolver shared by all hosts.
     #[must_use]
     pub fn names(&self) -> &Names {
         &self.inner.names
     }
 
-    /// The way from a host to others, by name.
+    /// Returns a connector that opens connections from the host `from`.
     #[must_use]
     pub fn connector(&self, from: HostId) -> Connector {
         Connector::new(Arc::clone(self.net()), self.inner.names.clone(), from)
     }
 
-    /// An unmodified Kubernetes client on a host, counted by `counter`. `agent` is its name.
+    /// Creates a Kubernetes client on the host `from`, with `agent` as its user agent. `counter` counts its requests.
     #[must_use]
     pub fn kube_client(
         &self,
@@ -255,11 +253,11 @@ impl World {
         clients::kube_client(self.caller(from, &server, agent, counter))
     }
 
-    /// The same, of an API server of its own on the same host, with the same objects. Nothing that
-    /// is done to the world's API server keeps it from answering.
+    /// Starts a private API server on `host` that shares the cluster's objects, and returns a client for it. Faults on
+    /// the main API server do not affect it.
     ///
     /// # Errors
-    /// When the host's port is taken.
+    /// If the API port on `host` is in use.
     pub async fn private_kube_client(
         &self,
         host: HostId,
@@ -282,10 +280,10 @@ impl World {
         Caller { connector: self.connector(from), server, agent, counter }
     }
 
-    /// An unmodified client on a host of the one etcd member that listens on `host:port`.
+    /// Connects an etcd client on the host `from` to the member at `host:port`.
     ///
     /// # Errors
-    /// When the member cannot be reached.
+    /// If the member cannot be reached.
     pub async fn dial_etcd(
         &self,
         from: HostId,
@@ -296,10 +294,10 @@ impl World {
         self.dial_etcd_over(from, host, port, counter, None).await
     }
 
-    /// The same, over TLS if there is something to connect with.
+    /// Like [`World::dial_etcd`], but uses TLS if `tls` is set.
     ///
     /// # Errors
-    /// When the member cannot be reached, or one refuses the other.
+    /// If the member cannot be reached, or the TLS handshake fails.
     pub async fn dial_etcd_over(
         &self,
         from: HostId,
@@ -312,7 +310,7 @@ impl World {
     }
 }
 
-/// Spawns a task; the receiver closes when it ends, also by a panic.
+/// Spawns a task and returns a receiver that closes when the task ends or panics.
 fn watched(task: impl Future<Output = ()> + Send + 'static) -> (AbortHandle, watch::Receiver<()>) {
     let (alive, ended) = watch::channel(());
     let task = tokio::spawn(async move {

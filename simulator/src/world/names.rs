@@ -1,8 +1,4 @@
-//! Where a name leads.
-//!
-//! Owns: the names of the world's own hosts, in front of the cluster's DNS and services.
-//! Always holds: every host of the world sees the same names.
-//! Deliberately does not know: how DNS learns of services and pods.
+//! Name resolution for all hosts of a world: static host entries first, then cluster DNS, then Service routing.
 
 use std::{
     collections::BTreeMap,
@@ -19,16 +15,16 @@ use parking_lot::Mutex;
 use super::connector::{first, literal};
 use crate::net::Resolve;
 
-/// Where traffic to the address of a service goes.
+/// Routes Service cluster IPs to endpoints, like kube-proxy.
 pub trait Services: Send + Sync {
-    /// The address to connect to instead of `to`; `to` itself when it is no service's.
+    /// Returns the endpoint to connect to, or `to` itself if it is not a Service address.
     ///
     /// # Errors
-    /// `ConnectionRefused` when the service has nobody behind it.
+    /// `ConnectionRefused` if the Service has no endpoints.
     fn route(&self, to: SocketAddr) -> io::Result<SocketAddr>;
 }
 
-/// All names of a world; a clone is another handle on the same ones.
+/// Resolves host names and Service addresses in a world. Clones share the same state.
 #[derive(Clone)]
 pub struct Names {
     own: Arc<Mutex<BTreeMap<String, IpAddr>>>,
@@ -38,28 +34,26 @@ pub struct Names {
 }
 
 impl Names {
-    /// The names that `dns` knows, with services behind `services`.
+    /// Creates a resolver that looks names up in `dns` and routes Service addresses with `services`.
     pub fn new(dns: Arc<dyn Resolve>, services: Arc<dyn Services>) -> Self {
         Self { own: Arc::default(), dns, services, dns_fails: Arc::default() }
     }
 
-    /// Makes the cluster's DNS know no names, or know them again. The world's own hosts and what
-    /// is written as an address are still found.
+    /// Starts or ends a cluster DNS outage. Static host entries and IP literals still resolve.
     pub fn set_dns_fails(&self, fails: bool) {
         self.dns_fails.store(fails, Ordering::Relaxed);
     }
 
-    /// Gives one of the world's own hosts a name.
+    /// Adds a static entry that maps `name` to `ip`.
     pub fn set(&self, name: &str, ip: IpAddr) {
         let mut own = self.own.lock();
         own.insert(name.to_owned(), ip);
     }
 
-    /// The address behind `host:port` from now on, as one dial would find it.
+    /// Resolves `host:port` to the socket address for one connection attempt.
     ///
     /// # Errors
-    /// `NotFound` when there is no such name, `ConnectionRefused` when it is a service that has
-    /// nobody behind it.
+    /// `NotFound` if the name does not resolve, or `ConnectionRefused` if it is a Service without endpoints.
     pub fn find(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
         let to = match literal(host) {
             Some(ip) => SocketAddr::new(ip, port),

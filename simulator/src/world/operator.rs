@@ -1,7 +1,4 @@
-//! The operator under test, as a process on a host of the world.
-//!
-//! Owns: the backend that the operator is handed, its start, its end and what it left as last words.
-//! Always holds: the operator gets unmodified clients whose bytes travel over the world's network.
+//! Runs the operator under test on a simulated host, with unmodified clients that use the world's network.
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
@@ -25,16 +22,16 @@ use crate::{
     net::{Death, HostId},
 };
 
-/// How an operator's process ended.
+/// The way in which the operator's process ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It was asked to stop, and stopped.
+    /// The operator shut down gracefully on request.
     Stopped,
-    /// It was killed.
+    /// The operator was killed.
     Killed,
 }
 
-/// A running operator; a clone is another handle on the same one.
+/// A handle to the operator under test. Clones refer to the same process.
 #[derive(Clone)]
 pub struct Operator {
     world: World,
@@ -42,30 +39,30 @@ pub struct Operator {
     counter: Counter,
     stop: Arc<watch::Sender<bool>>,
     ended: Arc<Mutex<Option<Ended>>>,
-    /// Told whenever it was killed.
+    /// Notified each time the operator is killed.
     killed: Arc<Notify>,
     wire: Option<Arc<dyn Wire>>,
 }
 
-/// What an operator is started with that knows its own image, as one in a pod does.
+/// Returns the default operator options with the agent image set, as when the operator runs in a pod.
 #[must_use]
 pub fn operator_options() -> Options {
     Options { agent_image: Some(OPERATOR_IMAGE.to_owned()), ..Options::default() }
 }
 
 impl World {
-    /// Starts an operator on a host of its own.
+    /// Starts an operator on a new host.
     ///
     /// # Errors
-    /// When there is no address left.
+    /// If the network has no free address.
     pub fn start_operator(&self, options: Options) -> std::io::Result<Operator> {
         self.start_operator_on(options, None)
     }
 
-    /// Starts an operator whose calls go over a wire, in all its lives.
+    /// Starts an operator whose calls pass through the given interceptor, also after restarts.
     ///
     /// # Errors
-    /// When there is no address left.
+    /// If the network has no free address.
     pub fn start_operator_on(
         &self,
         options: Options,
@@ -97,7 +94,7 @@ impl World {
 }
 
 impl Operator {
-    /// Runs the operator's process. Everything is made on its host, so that it all dies with it.
+    /// Spawns the operator. Its clients are created on its host, so that they are killed with it.
     fn boot(&self, options: Options) {
         let (world, host, counter) = (self.world.clone(), self.host, self.counter.clone());
         let (mut stopped, ended) = (self.stop.subscribe(), Arc::clone(&self.ended));
@@ -105,7 +102,7 @@ impl Operator {
         let process = async move {
             let backend = backend(&world, host, counter, line, &options.metrics);
             let shutdown = async move {
-                // Also when the handle is dropped: nobody could stop it later.
+                // Also stop if the handle is dropped, because nothing could stop the operator later.
                 let _ = stopped.wait_for(|stop| *stop).await;
             };
             operator::run(backend, options, shutdown).await;
@@ -115,10 +112,10 @@ impl Operator {
         self.world.net().spawn(host, Box::pin(process));
     }
 
-    /// Starts another replica on a host of its own. It shares this one's wire and call counter.
+    /// Starts another replica on a new host. It shares this replica's interceptor and call counter.
     ///
     /// # Errors
-    /// When there is no address left.
+    /// If the network has no free address.
     pub fn start_replica(&self, options: Options) -> std::io::Result<Self> {
         let replica = Self {
             host: self.world.add_operator_host("operator-replica")?,
@@ -131,7 +128,7 @@ impl Operator {
         Ok(replica)
     }
 
-    /// A backend as the operator has it: calls through it are the operator's.
+    /// Creates a `Backend` whose calls are counted and intercepted as the operator's own.
     #[must_use]
     pub fn backend(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());
@@ -140,7 +137,7 @@ impl Operator {
 
     fn line(&self) -> Option<Line> {
         let wire = Arc::clone(self.wire.as_ref()?);
-        // Not the whole handle: it would keep itself alive through its own process.
+        // Use a weak reference: a full handle would form a cycle through the operator's own task.
         let (world, host) = (Arc::downgrade(&self.world.inner), self.host);
         let (ended, killed) = (Arc::clone(&self.ended), Arc::clone(&self.killed));
         let die = Arc::new(move || {
@@ -152,42 +149,42 @@ impl Operator {
         Some(Line { wire, die })
     }
 
-    /// Waits until it was killed.
+    /// Waits until the operator is killed.
     pub async fn killed(&self) {
         self.killed.notified().await;
     }
 
-    /// The host that it runs on.
+    /// Returns the operator's network host.
     #[must_use]
     pub fn host(&self) -> HostId {
         self.host
     }
 
-    /// What it has asked of Kubernetes and etcd, over all its lives.
+    /// Returns the counter of the operator's Kubernetes and etcd calls, which spans restarts.
     #[must_use]
     pub fn counter(&self) -> &Counter {
         &self.counter
     }
 
-    /// How it ended, if it has.
+    /// Returns how the operator exited, or `None` if it is still running.
     #[must_use]
     pub fn ended(&self) -> Option<Ended> {
         self.ended.lock().clone()
     }
 
-    /// Asks it to stop, as SIGTERM does.
+    /// Requests a graceful shutdown, like SIGTERM.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
 
-    /// Kills it, as SIGKILL or the loss of its node does.
+    /// Kills the operator, as SIGKILL or the loss of its node would.
     pub fn kill(&self, death: Death) {
         self.world.net().kill(self.host, death);
         *self.ended.lock() = Some(Ended::Killed);
         self.killed.notify_one();
     }
 
-    /// Starts it again after its end.
+    /// Kills the operator if it is running, and starts it again.
     pub fn restart(&self, options: Options) {
         self.kill(Death::Process);
         *self.ended.lock() = None;
@@ -261,7 +258,7 @@ impl Dial for WorldDial {
     }
 }
 
-/// The world's calendar time.
+/// Adapts the world's clock to the operator's `Clock` trait.
 pub(super) struct WorldClock(pub(super) Clock);
 
 impl operator::Clock for WorldClock {

@@ -1,8 +1,6 @@
-//! What may be ruled about a call that a process makes.
+//! The [`Interceptor`] trait, which injects faults into a process's Kubernetes and etcd calls.
 //!
-//! Owns: the words for a call and for what becomes of it.
-//! Always holds: calls are told apart by what they ask for, never by their content.
-//! Deliberately does not know: how a ruling is carried out, and why it was made.
+//! Calls are classified by method and path, never by their body.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,22 +11,22 @@ use tokio::sync::watch;
 
 use super::calls::{ETCD_READS, resource};
 
-/// A call that is about to leave.
+/// A Kubernetes or etcd call that is about to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outgoing {
-    /// Who is called.
+    /// The server being called.
     pub to: Side,
-    /// `PATCH statefulsets/scale`, or `MemberAdd`.
+    /// The call's name, such as `PATCH statefulsets/scale` or `MemberAdd`.
     pub name: String,
     /// Path and query.
     pub path: String,
-    /// Whether it changes something.
+    /// Whether the call modifies state.
     pub writes: bool,
-    /// Whether its answer goes on for as long as the connection lives.
+    /// Whether the call is a watch.
     pub watches: bool,
 }
 
-/// Who is called.
+/// The kind of server that a call goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     /// The API server.
@@ -37,94 +35,95 @@ pub enum Side {
     Etcd,
 }
 
-/// What becomes of a call.
+/// An interceptor's decision about one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ruling {
-    /// It goes its way.
+    /// Send the call normally.
     Pass,
-    /// It leaves later.
+    /// Send the call after this delay.
     Late(Duration),
-    /// It never arrives; this is answered in its place.
+    /// Do not send the call; return this error instead.
     Refuse(Refusal),
-    /// It never arrives, and is answered as if it had: with what was sent.
+    /// Do not send the call; fake a successful response. For Kubernetes, it echoes the request body.
     Pretend,
-    /// It arrives; its answer is lost, and the connection with it.
+    /// Send the call, but drop the response and report a connection reset.
     LoseAnswer,
-    /// The process dies before it leaves.
+    /// Kill the process before the call is sent.
     DieBefore,
-    /// The process dies when the answer has come, and has not seen it.
+    /// Send the call, and kill the process before it sees the response.
     DieAfter,
 }
 
-/// An answer that is an error.
+/// An error response that an interceptor returns in place of the server's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// HTTP status; etcd members answer `UNAVAILABLE` whatever it is.
+    /// The HTTP status code. Ignored for etcd calls, which always fail with `UNAVAILABLE`.
     pub code: u16,
-    /// Kubernetes' reason, such as `Conflict`.
+    /// The reason in the Kubernetes `Status`, such as `Conflict`.
     pub reason: &'static str,
-    /// For people.
+    /// The human-readable error message.
     pub message: String,
 }
 
-/// Makes another line of one that a watch tells, without its end; none leaves it as it is.
+/// Rewrites one line of a watch stream, given without its newline. `None` leaves the line unchanged.
 pub type Retell = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
 
-/// Rules what becomes of the calls of one process.
+/// Observes the Kubernetes and etcd calls of one process, and can delay, fail or modify them.
 pub trait Wire: Send + Sync {
-    /// What becomes of a call.
+    /// Decides what happens to `call`.
     fn rule(&self, call: &Outgoing) -> Ruling;
 
-    /// The `host:port` that is called instead, if any.
+    /// Returns a `host:port` to redirect the call to, if any.
     fn detour(&self, _call: &Outgoing) -> Option<String> {
         None
     }
 
-    /// Another body than the one that is sent, if any.
+    /// Returns a replacement for the request body, if any.
     fn request(&self, _call: &Outgoing, _body: &Bytes) -> Option<Bytes> {
         None
     }
 
-    /// Another body than the one that was answered, if any. Watches are not among the answers.
+    /// Returns a replacement for the response body, if any. Not called for watches.
     fn answer(&self, _call: &Outgoing, _body: &Bytes) -> Option<Bytes> {
         None
     }
 
-    /// What makes other lines of those that a watch tells, if anything does.
+    /// Returns a function that rewrites the events of a Kubernetes watch, if any.
     fn retell(&self, _call: &Outgoing) -> Option<Retell> {
         None
     }
 
-    /// The member that is dialled instead, if any, and if it can be reached.
+    /// Returns another etcd member to dial instead of `host`, if any. If that member is unreachable, `host` is used.
     fn member(&self, _host: &str) -> Option<String> {
         None
     }
 
-    /// What the process finds in place of a folder that is mounted there.
+    /// Wraps or replaces the volume that the process sees at a mount path.
     fn folder(&self, _path: &str, folder: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
         folder
     }
 
-    /// Whether the process's client asks again by itself where the API server answers that it cannot now; as the
-    /// operator has it when nothing is said.
+    /// Overrides whether the Kubernetes client retries when the API server is temporarily unavailable. `None` keeps the
+    /// operator's setting.
     fn asks_again(&self) -> Option<bool> {
         None
     }
 
-    /// True for as long as watches tell nothing; their readers have to list again afterwards.
+    /// Returns a flag that stalls Kubernetes watches while it is true. They then fail with 410 Gone, which forces a
+    /// relist.
     fn silence(&self) -> Option<watch::Receiver<bool>> {
         None
     }
 }
 
 impl Outgoing {
-    /// Whether its body is one message that can be another one. Linearizable reads are among these: what makes
-    /// them so stands in the message.
+    /// Whether the request body is a single message that an interceptor can replace. Includes etcd's `Range`, whose
+    /// body says whether the read is linearizable.
     pub(super) fn has_one_message(&self) -> bool {
         self.writes || (self.to == Side::Etcd && self.name == "Range")
     }
 
-    /// What a request says of itself.
+    /// Classifies a request by its method and URI.
     pub(super) fn of(to: Side, method: &Method, uri: &Uri) -> Self {
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let last = uri.path().rsplit('/').next().unwrap_or_default();

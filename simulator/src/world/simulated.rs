@@ -1,7 +1,4 @@
-//! A world in which everything is simulated.
-//!
-//! Owns: the container runtime with simulated etcd members, joined to a world.
-//! Deliberately does not know: whether the network under it is simulated too.
+//! A [`World`] whose containers are simulated too. Its network may be simulated or real.
 
 use std::{io, sync::Arc};
 
@@ -16,34 +13,33 @@ use crate::{
     runtime::{EtcdImages, SimRuntime},
 };
 
-/// A world whose pods are simulated etcd members.
+/// A [`World`] whose pods run simulated etcd members and the operator's agents.
 #[derive(Clone)]
 pub struct SimWorld {
-    /// The world.
+    /// The Kubernetes cluster and its network.
     pub world: World,
-    /// Its pods: the hosts they run on and the disks they have.
+    /// The container runtime, which gives access to each pod's host and disks.
     pub pods: SimRuntime,
     agents: AgentsWire,
     between: BetweenFolders,
 }
 
 impl SimWorld {
-    /// Puts all programs in the operator's image on a wire, but for the operator itself. The first one stays.
+    /// Sets the interceptor for all agent pods (not the operator itself). Only the first call has an effect.
     pub fn put_agents_on(&self, wire: Arc<dyn Wire>) {
         let _ = self.agents.set(wire);
     }
 
-    /// Puts something between the programs in the operator's image and the folders that are mounted in their pods.
-    /// The first one stays.
+    /// Sets a wrapper for the volumes mounted in agent pods. Only the first call has an effect.
     pub fn put_between_folders(&self, between: Arc<InPlaceOf>) {
         let _ = self.between.set(between);
     }
 
-    /// Starts a world inside a simulation. Images of all `versions` of etcd can be pulled; of every
-    /// version when there are none.
+    /// Starts a world inside a simulation. `versions` lists the etcd images that can be pulled; if it is empty, all
+    /// can.
     ///
     /// # Errors
-    /// When the network has too few addresses.
+    /// If the network has too few addresses.
     pub async fn start(
         simulation: &Simulation,
         options: WorldOptions,
@@ -54,10 +50,10 @@ impl SimWorld {
         Self::start_on(platform, options, versions).await
     }
 
-    /// Starts a world on any network.
+    /// Starts a world on the given network and clock.
     ///
     /// # Errors
-    /// When the network has too few addresses.
+    /// If the network has too few addresses.
     pub async fn start_on(
         platform: Platform,
         options: WorldOptions,
@@ -90,7 +86,9 @@ impl SimWorld {
             pods.insert(runtime).clone()
         };
         let world = World::start(options, platform.clone(), runtime).await?;
-        let pods = pods.ok_or_else(|| io::Error::other("the world made no container runtime"))?;
+        let pods = pods.ok_or_else(|| {
+            io::Error::other("the world started without creating a container runtime")
+        })?;
         Ok(Self { world, pods, agents, between })
     }
 }

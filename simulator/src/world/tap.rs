@@ -1,8 +1,6 @@
-//! A counter and a wire under clients that somebody else has made.
+//! Adds call counting and interception to existing Kubernetes and etcd clients.
 //!
-//! Owns: putting both between a process and the real clients that it was to have.
-//! Always holds: what the process is handed is the published client; below the wire is the client
-//! that was given, with its own connections, identity and limits.
+//! The wrapped client keeps its own connections, credentials and limits.
 
 use std::sync::Arc;
 
@@ -15,7 +13,7 @@ use super::{
     wire::{AnyBody, Line, WireLayer},
 };
 
-/// Overhears one process's calls, and rules what becomes of them.
+/// Counts and intercepts the Kubernetes and etcd calls of one process.
 #[derive(Clone)]
 pub struct Tap {
     pub(super) counter: Counter,
@@ -23,7 +21,7 @@ pub struct Tap {
 }
 
 impl Tap {
-    /// A tap on a process that `die` ends.
+    /// Creates a tap. `die` is called when the interceptor decides to kill the process.
     pub fn new(
         counter: Counter,
         wire: Arc<dyn Wire>,
@@ -34,7 +32,7 @@ impl Tap {
         Self { counter, line }
     }
 
-    /// The client that the process gets in place of this one.
+    /// Wraps `client` so that its requests are counted and intercepted.
     #[must_use]
     pub fn kube(&self, client: &kube::Client) -> kube::Client {
         let (client, namespace) = (client.clone(), client.default_namespace().to_owned());
@@ -49,10 +47,10 @@ impl Tap {
         kube::Client::new(tapped, namespace)
     }
 
-    /// The client of the member at the end of this channel.
+    /// Creates an etcd client on `channel` whose calls are counted and intercepted.
     ///
     /// # Errors
-    /// When etcd-client refuses the channel.
+    /// If `etcd-client` rejects the channel.
     pub async fn etcd(&self, channel: tonic::transport::Channel) -> Result<Client, Error> {
         let tapped = ServiceBuilder::new()
             .layer(self.counter.etcd())

@@ -1,9 +1,7 @@
-//! How rulings about a process's calls are carried out.
+//! The tower layer that applies an [`Interceptor`]'s decisions: it delays, drops, rejects or rewrites calls, or kills
+//! the caller.
 //!
-//! Owns: the layer between the operator's clients and the network, where calls and answers come
-//! late, are lost, refused, changed, or the last thing that the process did.
-//! Always holds: without a ruling every call passes as it is; the operator cannot see the layer.
-//! Deliberately does not know: why something is ruled, and whether servers are simulated.
+//! Without an interceptor, calls pass through unchanged.
 
 use std::{future::Future, pin::Pin, sync::Arc, task::Poll};
 
@@ -17,17 +15,17 @@ use tower::{BoxError, Layer, Service};
 
 use super::ruling::{Outgoing, Refusal, Retell, Ruling, Side, Wire};
 
-/// Ends the process that makes the calls.
+/// A callback that kills the calling process.
 pub(super) type Die = Arc<dyn Fn() + Send + Sync>;
 
-/// A wire with the end of the process whose calls it carries.
+/// An interceptor, together with the callback that kills the process it intercepts.
 #[derive(Clone)]
 pub(super) struct Line {
     pub(super) wire: Arc<dyn Wire>,
     pub(super) die: Die,
 }
 
-/// Puts a wire under a client; none leaves the client as it is.
+/// A tower layer that applies an interceptor to a client. Does nothing if `line` is `None`.
 #[derive(Clone)]
 pub(super) struct WireLayer {
     pub(super) line: Option<Line>,
@@ -42,19 +40,19 @@ impl<S> Layer<S> for WireLayer {
     }
 }
 
-/// A client on a wire.
+/// A service whose calls pass through an interceptor.
 #[derive(Clone)]
 pub(super) struct Wired<S> {
     inner: S,
     layer: WireLayer,
 }
 
-/// A body of either kind of client.
+/// A boxed response body for both the Kubernetes and the etcd client.
 pub(super) type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
-/// Bodies that can be made of bytes.
+/// A request body that can be built from bytes.
 pub(super) trait OfBytes {
-    /// A body that is these bytes.
+    /// Creates a body that contains `bytes`.
     fn of_bytes(bytes: Bytes) -> Self;
 }
 
@@ -144,7 +142,7 @@ where
     }
     let response = plain(inner, request).await?;
     match ruling {
-        // The wire still sees the answer, and so whether the call was refused.
+        // The interceptor still sees the response, so it knows whether the call succeeded.
         Ruling::LoseAnswer => {
             drop(answered(response, &line, &call).await);
             let lost = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
@@ -175,7 +173,7 @@ where
         Side::Etcd => {
             let mut done = http::HeaderMap::new();
             done.insert("grpc-status", http::HeaderValue::from_static("0"));
-            // A frame with an empty message.
+            // A gRPC frame with an empty message.
             let nothing = Bytes::from_static(&[0; 5]);
             ("application/grpc", nothing, Some(Ok(done)))
         }
@@ -185,7 +183,7 @@ where
     Ok(Response::builder().header("content-type", kind).body(body)?)
 }
 
-/// The host is gone with this call; whoever waits for it is gone too.
+/// Kills the calling process and never returns.
 async fn dead<T>(die: &Die) -> T {
     die();
     std::future::pending().await
@@ -236,7 +234,7 @@ async fn answered(
     Ok(Response::from_parts(head, body))
 }
 
-/// A watch that tells nothing while it is silenced, and then that its reader is too late.
+/// Stalls a watch while `silence` is true, then ends it with a 410 "too old resource version" error.
 fn quiet(response: Response<AnyBody>, silence: Option<watch::Receiver<bool>>) -> Response<AnyBody> {
     let Some(silence) = silence else {
         return response;
@@ -260,7 +258,7 @@ fn quiet(response: Response<AnyBody>, silence: Option<watch::Receiver<bool>>) ->
             match frame {
                 Some(frame) => Some((frame, (frames, silence, false))),
                 None => {
-                    // A sender that is gone silences nobody any more.
+                    // A dropped sender also ends the stall.
                     let _ = silence.wait_for(|silenced| !*silenced).await;
                     Some((Ok(Frame::data(expired())), (frames, silence, true)))
                 }
@@ -270,7 +268,7 @@ fn quiet(response: Response<AnyBody>, silence: Option<watch::Receiver<bool>>) ->
     })
 }
 
-/// A watch of which every line may be another.
+/// Applies `retell` to every line of a watch response.
 fn retold(response: Response<AnyBody>, retell: Option<Retell>) -> Response<AnyBody> {
     let Some(retell) = retell else {
         return response;
@@ -286,7 +284,8 @@ fn retold(response: Response<AnyBody>, retell: Option<Retell>) -> Response<AnyBo
     })
 }
 
-/// The lines that are complete with this piece; what is left is kept for the next.
+/// Appends `piece` to the buffer `begun` and returns the completed lines, rewritten. A partial line stays in the
+/// buffer.
 fn lines(begun: &mut Vec<u8>, piece: &[u8], retell: &Retell) -> Bytes {
     begun.extend_from_slice(piece);
     let end = begun.iter().rposition(|byte| *byte == b'\n');
@@ -336,7 +335,7 @@ fn refused(to: Side, refusal: &Refusal) -> Response<AnyBody> {
         }
     };
     let body = Full::new(body).map_err(|never| match never {}).boxed_unsync();
-    builder.body(body).expect("constant headers and a code of the vocabulary are valid")
+    builder.body(body).expect("the injected status code and headers are valid")
 }
 
 #[cfg(test)]
@@ -356,7 +355,7 @@ mod tests {
     #[test]
     fn a_detour_keeps_path_and_query() {
         let uri = Uri::from_static("http://k:6443/api/v1/pods?limit=1");
-        let there = at(&uri, "stale:6443").expect("an authority");
+        let there = at(&uri, "stale:6443").expect("a valid host:port");
         assert_eq!(there, "http://stale:6443/api/v1/pods?limit=1");
     }
 }

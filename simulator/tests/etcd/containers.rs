@@ -1,7 +1,7 @@
-//! etcd from its official images, for machines that have Docker and were told of no etcd.
+//! Extracts etcd binaries from the official images, for machines that have Docker but no configured etcd.
 //!
-//! Always holds: the program is taken out of its image and runs as a process, as one that is installed does: scripts
-//! pause members, fill their disks and lose their data.
+//! The binaries run as ordinary processes, so that test scripts can pause members, fill their disks and delete their
+//! data.
 
 use std::{
     fs::{self, Permissions},
@@ -11,10 +11,10 @@ use std::{
 
 use testcontainers::{GenericImage, TestcontainersError, runners::SyncRunner as _};
 
-/// Those of which there are recordings.
+/// The etcd versions for which recorded responses exist.
 const VERSIONS: [&str; 2] = ["3.5.21", "3.6.16"];
 
-/// The programs, or why there are none.
+/// Returns the path of the etcd binary for each version, extracting it if necessary.
 pub(crate) fn programs() -> Result<Vec<PathBuf>, TestcontainersError> {
     VERSIONS.into_iter().map(program).collect()
 }

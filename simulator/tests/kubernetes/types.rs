@@ -1,6 +1,5 @@
-//! The types of the built-in kinds: the simulation has them as a real server describes them.
-//!
-//! Owns: what of its OpenAPI documents is recorded, which `RECORD=1` does anew.
+//! Checks that the recorded OpenAPI schemas of the built-in kinds match a real API server. Set `RECORD=1` to record
+//! them again.
 
 use std::{collections::BTreeMap, env, fs, path::PathBuf};
 
@@ -11,7 +10,7 @@ use crate::real::Server;
 
 const KIND: &str = "x-kubernetes-group-version-kind";
 const REFERENCE: &str = "#/components/schemas/";
-/// Kinds that requests carry, and no collection has.
+/// Kinds that appear only in subresource requests and have no collection.
 const BESIDE: [(&str, &str); 3] =
     [("", "Binding"), ("autoscaling", "Scale"), ("policy", "Eviction")];
 
@@ -20,7 +19,7 @@ type Schemas = BTreeMap<String, Value>;
 #[test]
 fn the_types_of_built_in_kinds_are_those_of_a_real_server() {
     let Some(server) = Server::asked_for(false) else {
-        println!("types: simulated arm only: {}", crate::HOW);
+        println!("types: skipped the comparison with a real API server: {}", crate::HOW);
         return;
     };
     let file = "kubernetes/src/schema/types/kubernetes-1.34.json";
@@ -29,12 +28,12 @@ fn the_types_of_built_in_kinds_are_those_of_a_real_server() {
     if env::var_os("RECORD").is_some() {
         fs::write(&file, &described).expect("written");
     }
-    let known = fs::read_to_string(&file).expect("the record");
+    let known = fs::read_to_string(&file).expect("the recorded schemas are readable");
     let differs = described.lines().zip(known.lines()).find(|(real, known)| real != known);
     assert_eq!(differs, None);
 }
 
-/// The schemas of all documents that are needed, by name.
+/// Fetches the schemas of the simulated kinds and of all types that they reference, by name.
 fn described(server: &Server) -> Schemas {
     let roots = BUILT_INS.iter().map(|r| r.root());
     let mut all = Schemas::new();
@@ -84,7 +83,7 @@ fn references(schema: &Value) -> Vec<String> {
     }
 }
 
-/// One line for each, so that a new version can be compared. What all kinds have is written once.
+/// Serializes the schemas one per line, for readable diffs. Fields common to all kinds are written once.
 fn written(mut schemas: Schemas) -> String {
     let common = &schemas["io.k8s.api.core.v1.ConfigMap"]["properties"];
     let common =

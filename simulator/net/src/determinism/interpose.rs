@@ -1,14 +1,15 @@
-//! libc's entropy and clocks, replaced on simulation threads only.
+//! Overrides libc's `getrandom`, `syscall` and `clock_gettime` to simulate entropy and time.
 //!
-//! Owns: the process's `getrandom`, `syscall` and `clock_gettime` symbols, and what they answer on this thread.
-//! Always holds: a thread that never called [`begin`] gets exactly what the kernel gives.
-//! Deliberately does not know: tokio, the network, what a simulation is.
+//! Only threads that called [`enable_on_thread`] are affected; all others get the kernel's results.
 //!
-//! The dynamic linker prefers the executable's definition of a symbol over the one in libc.so, so
-//! defining these functions is enough for std, `rand`, `jiff` and everything else that goes
-//! through libc: `ring` too, whose keys and signatures are of getrandom 0.2, which calls `syscall`.
+//! The dynamic linker prefers the executable's definition of a symbol to the one in libc.so, so this covers std,
+//! `rand`, `jiff` and everything else that uses libc. That includes `ring`, whose keys and signatures use getrandom
+//! 0.2, which calls `syscall`.
 
-#![expect(unsafe_code, reason = "the only way to fix entropy and clocks of unmodified libraries")]
+#![expect(
+    unsafe_code,
+    reason = "the only way to control entropy and clocks in unmodified libraries"
+)]
 
 use std::{cell::Cell, time::Duration};
 
@@ -20,33 +21,33 @@ thread_local! {
     static DRAWS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// From now on this thread draws its entropy from `seed` and its clocks read `now`.
+/// Makes this thread derive its entropy from `seed`, and sets its clocks to `now`.
 pub(super) fn begin(seed: u64, now: Duration) {
     ENTROPY.set(Some(seed));
     NOW.set(Some(now));
 }
 
-/// Moves this thread's clocks; does nothing on a thread that never called [`begin`].
+/// Sets this thread's simulated time. Does nothing unless the thread called [`enable_on_thread`].
 pub(super) fn set_now(now: Duration) {
     if NOW.get().is_some() {
         NOW.set(Some(now));
     }
 }
 
-/// How often entropy was drawn on this thread since [`begin`].
+/// Returns the number of `getrandom` calls on this thread since [`enable_on_thread`].
 pub(super) fn draws() -> u64 {
     DRAWS.get()
 }
 
-/// The kernel's monotonic clock, also on simulation threads.
+/// Reads the kernel's monotonic clock, even on a simulation thread.
 pub(super) fn kernel_monotonic() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: the kernel writes one `timespec` through a pointer to a live one.
+    // SAFETY: the pointer refers to a live `timespec`, which is all that the kernel writes.
     unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut time) };
     Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
-/// Next output of SplitMix64, the generator that seeds all others.
+/// Advances `state` and returns the next output of SplitMix64, which seeds all other generators.
 pub(super) fn splitmix(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mut mixed = *state;
@@ -55,19 +56,19 @@ pub(super) fn splitmix(state: &mut u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// libc's `getrandom`: seeded on a simulation thread, the system call elsewhere.
+/// Replaces libc's `getrandom`: returns seeded bytes on a simulation thread, and makes the system call elsewhere.
 ///
 /// # Safety
-/// `buffer` must be valid for writes of `length` bytes, as for libc's function.
+/// `buffer` must be valid for writes of `length` bytes.
 #[unsafe(no_mangle)]
 pub(super) unsafe extern "C" fn getrandom(
     buffer: *mut libc::c_void,
     length: libc::size_t,
     flags: libc::c_uint,
 ) -> libc::ssize_t {
-    // A thread that is being torn down has no thread-locals left; it is served by the kernel.
+    // Thread-locals are unavailable during thread teardown; fall back to the kernel then.
     let Some(mut state) = ENTROPY.try_with(Cell::get).ok().flatten() else {
-        // SAFETY: the caller's promise about `buffer` is the kernel's requirement.
+        // SAFETY: the caller guarantees that `buffer` is valid for writes of `length` bytes.
         return unsafe {
             libc::syscall(libc::SYS_getrandom, buffer, length, flags) as libc::ssize_t
         };
@@ -87,16 +88,16 @@ pub(super) unsafe extern "C" fn getrandom(
     length.cast_signed()
 }
 
-/// libc's `syscall`, whose arguments all fit into registers.
+/// The signature of libc's `syscall`, with all arguments passed in registers.
 type Syscall =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
-/// Asks the kernel. Its answer is a result, or a negative error. libc's own function is not to be had: a program that is
-/// linked statically has only this one.
+/// Makes a raw system call and returns its result or a negated errno. libc's `syscall` cannot be used, because in a
+/// statically linked program our override is the only definition.
 #[cfg(target_arch = "x86_64")]
-unsafe fn kernel([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
+unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
     let answer;
-    // SAFETY: the caller's promise is the kernel's requirement; it changes no other register than these.
+    // SAFETY: the caller guarantees valid arguments, and `syscall` clobbers only the listed registers.
     unsafe {
         std::arch::asm!(
             "syscall",
@@ -115,11 +116,11 @@ unsafe fn kernel([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
     answer
 }
 
-/// The same on ARM.
+/// Makes a raw system call on AArch64 and returns its result or a negated errno.
 #[cfg(target_arch = "aarch64")]
-unsafe fn kernel([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
+unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
     let answer;
-    // SAFETY: as above.
+    // SAFETY: the caller guarantees valid arguments, and `svc` clobbers only `x0`.
     unsafe {
         std::arch::asm!(
             "svc 0",
@@ -136,13 +137,14 @@ unsafe fn kernel([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
     answer
 }
 
-/// The last number that is an error when it is negative.
+/// The largest errno. A raw system call signals an error with a result in `-MAX_ERRNO..0`.
 const LAST_ERROR: c_long = 4095;
 
-/// libc's `syscall`: what asks for entropy gets that of this thread, everything else goes on to the kernel.
+/// Replaces libc's `syscall`: `SYS_getrandom` on a simulation thread gets seeded bytes, and every other call goes to
+/// the kernel.
 ///
 /// # Safety
-/// As for libc's function.
+/// The arguments must be valid for the system call `number`.
 #[unsafe(no_mangle)]
 pub(super) unsafe extern "C" fn syscall(
     number: c_long,
@@ -155,25 +157,25 @@ pub(super) unsafe extern "C" fn syscall(
 ) -> c_long {
     let is_simulated = || ENTROPY.try_with(Cell::get).ok().flatten().is_some();
     if number == libc::SYS_getrandom && is_simulated() {
-        // SAFETY: the caller's promise, in the order in which the kernel has the same arguments.
+        // SAFETY: the caller guarantees valid `SYS_getrandom` arguments, which `getrandom` takes in the same order.
         return unsafe { getrandom(a as *mut libc::c_void, b as libc::size_t, c as libc::c_uint) }
             as c_long;
     }
-    // SAFETY: as the caller promises.
-    let answer = unsafe { kernel([number, a, b, c, d, e, f]) };
+    // SAFETY: the caller guarantees valid arguments for this system call.
+    let answer = unsafe { raw_syscall([number, a, b, c, d, e, f]) };
     if !(-LAST_ERROR..0).contains(&answer) {
         return answer;
     }
-    // SAFETY: it is this thread's own.
+    // SAFETY: `__errno_location` returns a valid pointer to this thread's errno.
     unsafe { *libc::__errno_location() = libc::c_int::try_from(-answer).unwrap_or_default() };
     -1
 }
 
-/// libc's `clock_gettime`: simulated time on a simulation thread, the system call elsewhere.
-/// CPU-time clocks are always the kernel's.
+/// Replaces libc's `clock_gettime`: returns simulated time on a simulation thread, and makes the system call elsewhere.
+/// CPU-time clocks are never simulated.
 ///
 /// # Safety
-/// `time` must be valid for a write, as for libc's function.
+/// `time` must be valid for writes.
 #[unsafe(no_mangle)]
 pub(super) unsafe extern "C" fn clock_gettime(
     clock: libc::clockid_t,
@@ -188,12 +190,12 @@ pub(super) unsafe extern "C" fn clock_gettime(
             unsafe { time.write(libc::timespec { tv_sec, tv_nsec }) };
             0
         }
-        // SAFETY: the caller's promise about `time` is the kernel's requirement.
+        // SAFETY: the caller guarantees that `time` is valid for writes.
         _ => unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as libc::c_int },
     }
 }
 
-/// Keeps the definitions in the executable even where a linker would find them unused.
+/// Prevents the linker from discarding the libc overrides as unused.
 #[used]
 static KEEP: (
     unsafe extern "C" fn(*mut libc::c_void, libc::size_t, libc::c_uint) -> libc::ssize_t,

@@ -1,18 +1,17 @@
-//! Runs whose every step follows from one seed.
+//! Deterministic simulation: runs async code with scheduling, clocks and entropy derived from one seed.
 //!
-//! Owns: the runtime, thread, clocks and entropy of a simulation, and the check that they are ours.
-//! Always holds: the same seed gives the same trace, in this process and in any other; a
-//! simulation that could not promise that does not start.
+//! Invariants: the same seed gives the same trace, in any process. A simulation that cannot guarantee this fails to
+//! start.
 //!
-//! What is fixed, and where it leaks without it:
-//! - `getrandom`: std's hash keys (kube's runtime polls reconciles in `HashMap` order), `rand`;
-//! - ahash's source and process-wide keys: the order of kube's reflector store;
-//! - `clock_gettime`: times that kube's event recorder, hyper and h2 read from the system;
-//! - fastrand: jitter of kube's watcher backoff;
-//! - tokio's own generator: `select!` without `biased`.
+//! The controlled sources of nondeterminism, and what each would otherwise affect:
+//! - `getrandom`: std's hash keys (kube's runtime polls reconciles in `HashMap` order) and `rand`;
+//! - ahash's random source and process-wide keys: the order of kube's reflector store;
+//! - `clock_gettime`: the system time read by kube's event recorder, hyper and h2;
+//! - fastrand: the jitter of kube's watcher backoff;
+//! - tokio's RNG: `select!` without `biased`.
 //!
-//! Task numbers differ between runs in one process and need no care: all hosts share one runtime,
-//! which is dropped only after the last line of the trace.
+//! Task IDs differ between runs in one process. This is harmless: all hosts share one runtime, which is dropped only
+//! after the last trace line.
 
 mod interpose;
 mod process;
@@ -28,96 +27,96 @@ pub use seed::Seed;
 
 use crate::{SimNet, SimNetOptions, clock::Clock, trace::Trace};
 
-/// When every simulated world begins: 2026-01-01T00:00:00Z, in seconds since 1970.
+/// The start time of every simulation, 2026-01-01T00:00:00Z, as an offset from the Unix epoch.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
-/// Why a simulation would not be deterministic, and what to do about it.
+/// The reason that a deterministic simulation cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum NotDeterministic {
-    /// Built without tokio's unstable interface.
+    /// The program was built without `--cfg tokio_unstable`.
     #[error(
-        "start a simulation: it was built without `--cfg tokio_unstable`. The repository's \
-         .cargo/config.toml sets it; the environment variable RUSTFLAGS replaces what is written \
-         there, so add `--cfg tokio_unstable` to it or unset it"
+        "start a simulation: the program was built without `--cfg tokio_unstable`. The \
+         repository's .cargo/config.toml sets it, but RUSTFLAGS overrides that file; unset \
+         RUSTFLAGS or add `--cfg tokio_unstable` to it"
     )]
     TokioUnstable,
-    /// ahash was used before it could be given a source.
+    /// ahash was used before its random source could be replaced.
     #[error(
-        "start a simulation: ahash drew its keys before. Call \
+        "start a simulation: ahash was used before it could be seeded. Call \
          simulator::determinism::prepare_process() first thing in main()"
     )]
     Ahash,
-    /// Entropy still comes from the kernel.
+    /// std bypasses the `getrandom` override and gets entropy from the kernel.
     #[error(
-        "start a simulation: std draws entropy past this program's `getrandom`. Build for \
-         a Linux target that links glibc dynamically, such as x86_64-unknown-linux-gnu"
+        "start a simulation: std bypasses this program's `getrandom` override. Build for a \
+         Linux target that links glibc dynamically, such as x86_64-unknown-linux-gnu"
     )]
     Entropy,
-    /// The clock is still the kernel's.
+    /// std bypasses the `clock_gettime` override and reads the kernel's clock.
     #[error(
-        "start a simulation: std reads the time past this program's `clock_gettime`. Build for \
-         a Linux target that links glibc dynamically, such as x86_64-unknown-linux-gnu"
+        "start a simulation: std bypasses this program's `clock_gettime` override. Build for a \
+         Linux target that links glibc dynamically, such as x86_64-unknown-linux-gnu"
     )]
     ClockGettime,
-    /// The system refuses another thread.
-    #[error("start a simulation: no thread for it")]
+    /// The simulation's thread or tokio runtime could not be created.
+    #[error("start a simulation: cannot create its thread or runtime")]
     Thread(#[source] std::io::Error),
 }
 
-/// What a simulation is made of.
+/// Configuration for [`simulate_with`].
 #[derive(Clone, Copy, Debug)]
 pub struct SimulationOptions {
-    /// The root of all randomness.
+    /// The seed from which all randomness is derived.
     pub seed: Seed,
-    /// The simulated network.
+    /// Configuration of the simulated network.
     pub net: SimNetOptions,
-    /// How many lines of the trace to keep; its hash covers all of them.
+    /// The maximum number of trace lines kept in memory. The trace hash also covers dropped lines.
     pub keep_lines: usize,
 }
 
 impl SimulationOptions {
-    /// The usual simulation with this seed.
+    /// Creates the default options with the given seed.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self { seed: Seed(seed), net: SimNetOptions::default(), keep_lines: 100_000 }
     }
 }
 
-/// What the code inside a simulation gets.
+/// Handles to the seed, network, clock and trace of a running simulation.
 #[derive(Clone)]
 pub struct Simulation {
-    /// The root of all randomness; take a named stream of it.
+    /// The root seed. Use [`Seed::stream`] to get an RNG from it.
     pub seed: Seed,
     /// The simulated network.
     pub net: SimNet,
-    /// Calendar time, starting at 2026-01-01T00:00:00Z.
+    /// The simulated wall clock, starting at 2026-01-01T00:00:00Z.
     pub clock: Clock,
-    /// The record of everything that happens.
+    /// The log of all requests, faults and state changes.
     pub trace: Trace,
 }
 
-/// Fixes what is shared by all threads of the process. [`simulate`] does it too, but then it may
-/// come too late: call it first thing in `main` of a program that also does other things.
+/// Seeds process-wide state (ahash's keys). [`simulate`] also calls this, but that is too late if the program has
+/// already used ahash, so call it first in `main`.
 ///
 /// # Errors
-/// [`NotDeterministic::Ahash`] when it came too late already.
+/// [`NotDeterministic::Ahash`] if ahash was already used.
 pub fn prepare_process() -> Result<(), NotDeterministic> {
     process::prepare()
 }
 
-/// Time by the kernel's clock, also inside a simulation: only to tell people how long a run took.
+/// Returns the kernel's monotonic time, even inside a simulation. Use it only to report how long a run took.
 #[must_use]
 pub fn wall_time() -> Duration {
     interpose::kernel_monotonic()
 }
 
-/// Runs `body` in a simulation with the usual options.
+/// Runs `body` in a deterministic simulation with the default options.
 ///
 /// # Errors
-/// When the run would not be deterministic; the text says what to do.
+/// If determinism cannot be guaranteed.
 ///
 /// # Panics
-/// When `body` or any task that it started panics.
+/// If `body` or any task that it spawned panics.
 pub fn simulate<T: Send>(
     seed: u64,
     body: impl AsyncFnOnce(Simulation) -> T + Send,
@@ -125,14 +124,14 @@ pub fn simulate<T: Send>(
     simulate_with(SimulationOptions::new(seed), body)
 }
 
-/// Runs `body` in a simulation: on a thread of its own, with simulated clocks and seeded entropy,
-/// inside a paused runtime. `body` itself belongs to no host; it starts them and looks on.
+/// Runs `body` in a deterministic simulation: on a new thread, in a paused tokio runtime, with simulated clocks and
+/// seeded entropy. `body` itself runs outside any simulated host.
 ///
 /// # Errors
-/// When the run would not be deterministic; the text says what to do.
+/// If determinism cannot be guaranteed.
 ///
 /// # Panics
-/// When `body` or any task that it started panics.
+/// If `body` or any task that it spawned panics.
 pub fn simulate_with<T: Send>(
     options: SimulationOptions,
     body: impl AsyncFnOnce(Simulation) -> T + Send,
@@ -187,6 +186,6 @@ fn runtime(seed: Seed, net: &SimNet) -> Result<Runtime, NotDeterministic> {
 }
 
 #[cfg(not(tokio_unstable))]
-fn runtime(_: Seed, _: &SimNet) -> Result<Runtime, NotDeterministic> {
+fn build_runtime(_: Seed, _: &SimNet) -> Result<Runtime, NotDeterministic> {
     Err(NotDeterministic::TokioUnstable)
 }

@@ -1,9 +1,7 @@
-//! Preconditions of determinism, per process and per thread.
+//! Per-process and per-thread setup for determinism: seeds ahash and verifies the libc overrides.
 //!
-//! Owns: ahash's source, and the checks that entropy and clocks are really ours.
-//! Always holds: after [`begin_thread`] returned, no library on this thread sees kernel entropy or
-//! kernel time through libc.
-//! Deliberately does not know: tokio's runtime and what runs in it.
+//! Invariants: after [`init_simulation_thread`] succeeds, no library on that thread gets kernel entropy or kernel time
+//! through libc.
 
 use std::{
     cell::Cell,
@@ -18,11 +16,11 @@ use std::{
 use super::{NotDeterministic, Seed, interpose};
 
 thread_local! {
-    /// Keys that ahash drew on this thread; None outside simulations.
+    /// The next ahash seed for this thread, or `None` outside a simulation.
     static AHASH_KEYS: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// ahash's source: a counter on simulation threads, std's keys elsewhere.
+/// The random source for ahash: a counter on simulation threads, and std's random keys elsewhere.
 struct Source;
 
 impl ahash::random_state::RandomSource for Source {
@@ -41,7 +39,7 @@ pub(super) fn prepare() -> Result<(), NotDeterministic> {
     static IN_TIME: OnceLock<bool> = OnceLock::new();
     let in_time = IN_TIME.get_or_init(|| {
         let set = ahash::random_state::set_random_source(Source).is_ok();
-        // The first state fixes ahash's process-wide keys, so it is made under fixed entropy.
+        // The first `RandomState` initializes ahash's process-wide keys, so create it with fixed entropy.
         let sealed = thread::spawn(|| {
             interpose::begin(0, Duration::ZERO);
             let _sealed = ahash::RandomState::new();
@@ -51,8 +49,8 @@ pub(super) fn prepare() -> Result<(), NotDeterministic> {
     if *in_time { Ok(()) } else { Err(NotDeterministic::Ahash) }
 }
 
-/// Makes what a process makes only once, on a thread with entropy of its own. Otherwise the first
-/// simulation would draw hash keys for it, and run differently from those after it.
+/// Runs a once-per-process initializer on a separate thread with fixed entropy. Otherwise the first simulation would
+/// consume entropy for it and diverge from later runs of the same seed.
 pub fn apart<T: Send>(make: impl FnOnce() -> T + Send) -> T {
     let alone = || {
         interpose::begin(0, Duration::ZERO);
@@ -63,8 +61,8 @@ pub fn apart<T: Send>(make: impl FnOnce() -> T + Send) -> T {
     made.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Makes this thread's entropy and clocks simulated. It must be a fresh thread: generators that
-/// libraries keep per thread must not have been used on it.
+/// Switches this thread to simulated entropy and clocks. The thread must be new, so that no library has initialized a
+/// thread-local RNG on it.
 pub(super) fn begin_thread(seed: Seed, epoch: Duration) -> Result<(), NotDeterministic> {
     if cfg!(not(tokio_unstable)) {
         return Err(NotDeterministic::TokioUnstable);
@@ -77,7 +75,7 @@ pub(super) fn begin_thread(seed: Seed, epoch: Duration) -> Result<(), NotDetermi
     if interpose::draws() == before {
         return Err(NotDeterministic::Entropy);
     }
-    #[expect(clippy::disallowed_methods, reason = "it is asked whether it is simulated")]
+    #[expect(clippy::disallowed_methods, reason = "verifies that the system clock is simulated")]
     let seen = SystemTime::now().duration_since(UNIX_EPOCH);
     if !seen.is_ok_and(|seen| seen == epoch) {
         return Err(NotDeterministic::ClockGettime);
@@ -85,7 +83,7 @@ pub(super) fn begin_thread(seed: Seed, epoch: Duration) -> Result<(), NotDetermi
     Ok(())
 }
 
-/// tokio's clock when the runtime was made.
+/// The tokio `Instant` at which the runtime was created.
 #[cfg(tokio_unstable)]
 #[derive(Clone, Copy)]
 pub(super) struct Started(tokio::time::Instant);
@@ -96,7 +94,7 @@ impl Started {
         Self(tokio::time::Instant::now())
     }
 
-    /// Lets this thread's clocks show what tokio's clock shows; call it inside the runtime.
+    /// Sets this thread's simulated system clocks from tokio's clock. Call it inside the runtime.
     pub(super) fn follow_tokio(self, epoch: Duration) {
         interpose::set_now(epoch + self.0.elapsed());
     }

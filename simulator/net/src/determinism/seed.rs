@@ -1,7 +1,6 @@
-//! One root seed, one named stream of randomness per subsystem.
+//! Derives an independent, named random stream for each subsystem from one root seed.
 //!
-//! Owns: the derivation of a stream from the root seed and a name.
-//! Always holds: a draw more or less in one stream changes no other stream.
+//! Drawing from one stream never affects another.
 
 use std::fmt;
 
@@ -9,12 +8,12 @@ use rand::{SeedableRng, rngs::SmallRng};
 
 use super::interpose::splitmix;
 
-/// The root of all randomness in one world.
+/// The seed from which all randomness in a simulation is derived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seed(pub u64);
 
 impl Seed {
-    /// The seed of a sub-system, by name: `seed.derive("etcd").derive("demo-0")`.
+    /// Derives the seed of a named subsystem, as in `seed.derive("etcd").derive("demo-0")`.
     #[must_use]
     pub fn derive(self, name: &str) -> Self {
         let mut state = self.0;
@@ -26,7 +25,7 @@ impl Seed {
         Self(derived)
     }
 
-    /// A generator for a sub-system, by name.
+    /// Returns an RNG for the named subsystem.
     #[must_use]
     pub fn stream(self, name: &str) -> SmallRng {
         SmallRng::seed_from_u64(self.derive(name).0)

@@ -1,8 +1,6 @@
-//! Sockets of real TCP that can be frozen, cut and killed.
+//! Real TCP sockets that support pausing, partitioning and killing their host.
 //!
-//! Owns: every open socket of the network, by the host that it belongs to.
-//! Always holds: a task that waits on a socket is woken by whatever ends or frees it.
-//! Deliberately does not know: which faults there are beyond "does not reach" and "is lost".
+//! Invariants: a task blocked on a socket is woken when the socket is closed or the fault ends.
 
 use std::{
     collections::BTreeMap,
@@ -28,7 +26,7 @@ use crate::{
     hosts::{Boot, Gate},
 };
 
-/// All open sockets.
+/// The registry of all open sockets of a loopback network.
 #[derive(Default)]
 pub(super) struct Links(Mutex<Registry>);
 
@@ -53,12 +51,12 @@ impl Links {
         self.0.lock().sockets.values().filter_map(Weak::upgrade).collect()
     }
 
-    /// Closes everything that belongs to the host. Peers see a reset.
+    /// Closes all sockets of `host`. Peers see a connection reset.
     pub(super) fn end(&self, host: HostId) {
         self.all().iter().filter(|socket| socket.host() == host).for_each(|socket| socket.end());
     }
 
-    /// From now on nothing comes from this peer on the connections that exist.
+    /// Permanently stops reads on all existing connections to `peer`.
     pub(super) fn mute(&self, peer: HostId) {
         self.all()
             .iter()
@@ -66,7 +64,7 @@ impl Links {
             .for_each(|socket| socket.mute());
     }
 
-    /// Lets everybody who waits look again.
+    /// Wakes all tasks that are blocked on a socket.
     pub(super) fn wake_all(&self) {
         self.all().iter().for_each(|socket| socket.wake());
     }
@@ -80,15 +78,15 @@ trait Socket: Send + Sync {
     fn wake(&self);
 }
 
-/// What closing at once means for a kind of socket.
+/// A socket that can be closed abruptly, as when its process is killed.
 trait Close: Send {
     fn close(self);
 }
 
 impl Close for TcpStream {
-    /// As the kernel does for a killed process with unread data: RST instead of FIN.
+    /// Sends RST instead of FIN, as the kernel does for a killed process with unread data.
     fn close(self) {
-        // When it fails the peer sees a FIN, which is the other way processes end.
+        // If this fails the peer sees a FIN, which a killed process can also cause.
         let _ = self.set_zero_linger();
     }
 }
@@ -101,7 +99,7 @@ struct Open<T> {
     shared: Arc<Shared>,
     boot: Boot,
     peer: Option<HostId>,
-    /// None once it was closed from outside.
+    /// `None` once the socket was closed by a fault.
     inner: Mutex<Option<T>>,
     muted: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
@@ -122,8 +120,8 @@ impl<T: Close + 'static> Open<T> {
         open
     }
 
-    /// Polls the socket once its host may run. A waiting task is remembered, because closing a
-    /// socket does not wake those who wait for it.
+    /// Polls the socket if its host may run. Stores the waker when pending, because closing a socket does not wake the
+    /// tasks blocked on it.
     fn poll<R>(
         &self,
         context: &mut Context<'_>,
@@ -151,7 +149,7 @@ impl<T: Close + 'static> Open<T> {
         }
     }
 
-    /// Does anything that the peer sent come in at the moment?
+    /// Whether data from the peer can currently be received.
     fn hears(&self) -> bool {
         let reached = self.peer.is_none_or(|peer| !self.shared.stops(peer, self.boot.host));
         reached && !self.muted.load(Ordering::Relaxed)
@@ -186,7 +184,7 @@ impl<T: Close> Socket for Open<T> {
 
 pub(super) struct LoopbackStream(Arc<Open<TcpStream>>);
 
-/// A stream of `boot`'s host to `peer`, which is unknown when it is not on this network.
+/// Wraps a TCP stream owned by `boot`. `peer` is `None` if the other end is not on this network.
 pub(super) fn link(
     shared: Arc<Shared>,
     boot: Boot,
@@ -197,8 +195,8 @@ pub(super) fn link(
 }
 
 impl LoopbackStream {
-    /// A muted peer was a lost node. While it is away, what is sent goes nowhere; once it is back,
-    /// its kernel knows nothing of this connection and answers with a reset.
+    /// Returns the result of a write if the peer's node was lost, and `None` otherwise. Writes are discarded while the
+    /// node is down, and reset the connection once it is back.
     fn write_to_lost(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {

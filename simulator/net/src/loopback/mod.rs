@@ -1,12 +1,10 @@
-//! Hosts on one machine's loopback: real TCP, real time.
+//! A [`Net`] that uses real TCP on loopback addresses (by default a 127.X.0.0/16), in real time.
 //!
-//! Owns: a range of addresses, by default a 127.X.0.0/16, and the faults that can be made there.
-//! Always holds: what a host spawned or connected ends with it; two networks, also of different
-//! processes, never share a range.
-//! Deliberately does not know: packets. Faults act on streams, so a cut is seen by the reader as
-//! data that does not come, and a lost node as a peer that says nothing any more.
+//! Faults act on streams, not packets: a partition stalls reads, and a lost node is a peer that stays silent. Linux
+//! only, because other systems have only 127.0.0.1.
 //!
-//! Linux only: elsewhere 127.0.0.1 is the one address that the loopback has.
+//! Invariants: a host's tasks and connections end with it. Two networks never share an address range, even across
+//! processes.
 
 mod link;
 
@@ -27,7 +25,7 @@ use self::link::{Links, LoopbackListener};
 use super::{BoxFuture, Death, HostId, Listener, Net, Stream, hosts::Hosts};
 use crate::trace::Trace;
 
-/// Hosts on addresses of this machine; a clone is another handle on the same network.
+/// A network of hosts on this machine's loopback addresses. Clones share the same network.
 #[derive(Clone)]
 pub struct LoopbackNet {
     shared: Arc<Shared>,
@@ -39,11 +37,11 @@ struct Shared {
     faults: watch::Sender<Faults>,
     runtime: Handle,
     trace: Trace,
-    /// Held as long as the network lives, so that no other takes the same range.
+    /// A socket that reserves the address range for the lifetime of the network.
     _claim: Option<UdpSocket>,
 }
 
-/// What is wrong at the moment.
+/// The active partitions and lost nodes.
 #[derive(Clone, Default)]
 struct Faults {
     cut: BTreeSet<(HostId, HostId)>,
@@ -51,30 +49,30 @@ struct Faults {
 }
 
 impl LoopbackNet {
-    /// Takes a range of addresses that no other network on this machine uses.
+    /// Creates a network on a 127.X.0.0/16 range that no other `LoopbackNet` on this machine uses.
     ///
     /// # Errors
-    /// When all ranges are taken, or the loopback has no such addresses.
+    /// If all ranges are taken, or the loopback interface does not have these addresses.
     ///
     /// # Panics
-    /// Outside a tokio runtime.
+    /// If called outside a tokio runtime.
     pub fn claim(trace: Trace) -> io::Result<Self> {
         let claimed = (16..=250).find_map(|range| {
             let claim = UdpSocket::bind((Ipv4Addr::new(127, range, 255, 254), 20_379)).ok()?;
             Some((range, claim))
         });
         let Some((range, claim)) = claimed else {
-            let text = "find a free range 127.X.0.0/16 of loopback addresses: none can be bound. \
-                        Linux has them by default; other systems only have 127.0.0.1";
+            let text = "find a free 127.X.0.0/16 loopback range: none can be bound. Linux has these \
+                 addresses by default; other systems have only 127.0.0.1";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         Ok(Self::new(addresses(range), Some(claim), trace))
     }
 
-    /// Hosts on these addresses, which the caller has to itself: in a network namespace of its own.
+    /// Creates a network on `addresses`. The caller must have exclusive use of them, as in a private network namespace.
     ///
     /// # Panics
-    /// Outside a tokio runtime.
+    /// If called outside a tokio runtime.
     #[must_use]
     pub fn on(addresses: impl IntoIterator<Item = Ipv4Addr>, trace: Trace) -> Self {
         Self::new(addresses, None, trace)
@@ -108,7 +106,7 @@ impl LoopbackNet {
 impl Net for LoopbackNet {
     fn add_host(&self, name: &str) -> io::Result<HostId> {
         let host = self.shared.hosts.add(name)?;
-        self.record(format_args!("host {name} has {}", self.ip(host)));
+        self.record(format_args!("added host {name} with address {}", self.ip(host)));
         Ok(host)
     }
 
@@ -120,7 +118,7 @@ impl Net for LoopbackNet {
         self.shared.faults.send_modify(|faults| faults.forget(host));
         self.shared.hosts.remove(host);
         self.record(format_args!(
-            "host {} gave {} back",
+            "removed host {} and released address {}",
             self.shared.hosts.name(host),
             self.ip(host)
         ));
@@ -136,7 +134,7 @@ impl Net for LoopbackNet {
         Box::pin(async move {
             let listen = || {
                 let socket = TcpSocket::new_v4()?;
-                // A host that comes back must get its port although old connections linger.
+                // A restarted host must be able to bind its port while old connections linger.
                 socket.set_reuseaddr(true)?;
                 socket.bind(address)?;
                 socket.listen(1024)
@@ -151,7 +149,7 @@ impl Net for LoopbackNet {
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>> {
         let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.boot(from));
         let own = self.ip(from);
-        // "Myself", which on the real loopback would be another host.
+        // Map 127.0.0.1 to the host's own address; the real 127.0.0.1 would be a different host.
         let ip = if to.ip() == Ipv4Addr::LOCALHOST { own } else { to.ip() };
         Box::pin(async move {
             let peer = shared.owner(ip);
@@ -195,13 +193,13 @@ impl Net for LoopbackNet {
 
     fn cut(&self, from: HostId, to: HostId) {
         self.shared.faults.send_if_modified(|faults| faults.cut.insert((from, to)));
-        self.record(format_args!("cut: {}", self.pair(from, to)));
+        self.record(format_args!("partitioned: {}", self.pair(from, to)));
     }
 
     fn heal(&self, from: HostId, to: HostId) {
         self.shared.faults.send_if_modified(|faults| faults.cut.remove(&(from, to)));
         self.shared.links.wake_all();
-        self.record(format_args!("healed: {}", self.pair(from, to)));
+        self.record(format_args!("partition healed: {}", self.pair(from, to)));
     }
 
     fn is_whole(&self) -> bool {
@@ -210,7 +208,7 @@ impl Net for LoopbackNet {
     }
 }
 
-/// Connects with the host's own address as source, so that the peer knows who calls.
+/// Connects from the source address `own`, so that the peer can identify the calling host.
 async fn connect(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::new(own, 0))?;
@@ -227,7 +225,7 @@ impl Shared {
         }
     }
 
-    /// Waits until a handshake between the two gets through: it needs both directions.
+    /// Waits until traffic passes in both directions between the hosts, as a TCP handshake requires.
     async fn passable(&self, from: HostId, peer: Option<HostId>) {
         let Some(peer) = peer else { return };
         let mut faults = self.faults.subscribe();
@@ -236,7 +234,7 @@ impl Shared {
             faults.wait_for(|faults| !faults.stops(from, peer) && !faults.stops(peer, from)).await;
     }
 
-    /// Does what `from` sends not reach `to`?
+    /// Whether a partition or a lost node blocks traffic from `from` to `to`.
     fn stops(&self, from: HostId, to: HostId) -> bool {
         self.faults.borrow().stops(from, to)
     }
@@ -257,7 +255,7 @@ impl Faults {
     }
 }
 
-/// 127.X.0.10 and on; so many hosts are more than one machine runs.
+/// Returns 10,000 host addresses from 127.`range`.0.10, which is more than one machine can use.
 fn addresses(range: u8) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(127, range, 0, 10));
     (0..10_000).map(move |index| Ipv4Addr::from(first + index))

@@ -1,9 +1,7 @@
-//! How much of each connection is on its way.
+//! Tracks the unacknowledged bytes of each TCP connection, to detect ACKs that unblock a sender.
 //!
-//! Owns: for every connection, what was sent and what of it was acknowledged.
-//! Always holds: an acknowledgement that lets a waiting sender go on is told apart from all others.
-//! Deliberately does not know: why that matters; asking all kernels what they want to send is the
-//! most expensive thing the network does, and half of all packets are acknowledgements.
+//! Other ACKs need no further work. This matters because half of all packets are ACKs, and polling every kernel for
+//! output is the network's most expensive operation.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -16,10 +14,10 @@ use turmoil_net::{Packet, TcpSegment, Transport};
 
 use super::repairs::{Connection, sender};
 
-/// turmoil-net has no window scaling, so a sender waits once this much is on its way.
+/// The maximum unacknowledged bytes per connection. turmoil-net has no window scaling.
 const WINDOW: u32 = u16::MAX as u32;
 
-/// Sequence numbers of one direction.
+/// The acknowledged and next sequence numbers of one direction of a connection.
 #[derive(Clone, Copy)]
 struct Sent {
     acknowledged: u32,
@@ -30,7 +28,7 @@ struct Sent {
 pub(super) struct Flow(HashMap<Connection, Sent, ahash::RandomState>);
 
 impl Flow {
-    /// Looks at a packet that leaves a host.
+    /// Updates the sender's next sequence number from an outgoing packet.
     pub(super) fn sent(&mut self, packet: &Packet) {
         let Transport::Tcp(segment) = &packet.payload else {
             return;
@@ -44,8 +42,7 @@ impl Flow {
         self.0.entry(sender(packet, segment)).or_insert(fresh).next = next;
     }
 
-    /// Looks at a packet that is about to be delivered; true when the kernel that gets it may have
-    /// something to send because of it.
+    /// Records a packet before delivery. Returns whether the receiving kernel may send something in response.
     pub(super) fn arrived(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else {
             return true;
@@ -60,18 +57,18 @@ impl Flow {
         waited || !is_acknowledgement(segment)
     }
 
-    /// The machine behind the address is gone.
+    /// Drops the state of all connections to or from `ip`.
     pub(super) fn forget(&mut self, ip: IpAddr) {
         self.0.retain(|(local, peer), _| local.ip() != ip && peer.ip() != ip);
     }
 
-    /// Forgets connections that no kernel knows any more.
+    /// Drops the state of connections that are not in `live`.
     pub(super) fn prune(&mut self, live: &BTreeSet<Connection>) {
         self.0.retain(|connection, _| live.contains(connection));
     }
 }
 
-/// Does the segment say nothing but how much has arrived?
+/// Whether the segment is a pure ACK, with no payload, SYN, FIN or RST.
 pub(super) fn is_acknowledgement(segment: &TcpSegment) -> bool {
     let flags = segment.flags;
     segment.payload.is_empty() && flags.ack && !flags.syn && !flags.fin && !flags.rst

@@ -1,9 +1,7 @@
-//! Packets on their way.
+//! The packets in flight between addresses, with latency, partitions and unreachable hosts.
 //!
-//! Owns: latency, order, cuts, and which addresses are silent.
-//! Always holds: two packets in the same direction between the same addresses arrive in the order
-//! they were sent (turmoil-net's receivers drop what comes out of order).
-//! Deliberately does not know: what packets carry, hosts, tasks. Time comes as an argument.
+//! Invariants: packets from one address to another arrive in the order sent, because turmoil-net drops out-of-order
+//! segments.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,26 +15,26 @@ use turmoil_net::{Packet, Transport};
 
 use super::{flow::is_acknowledgement, retransmission::Retransmission};
 
-/// Acknowledgements take no time. Nobody sees them but the sender's kernel, and half of all packets
-/// are such: simulated time would be spent on what makes no difference.
+/// Whether the packet is a pure ACK, which has no latency. Half of all packets are ACKs and only the kernel sees them,
+/// so delaying them would be wasted work.
 fn is_instant(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if is_acknowledgement(segment))
 }
 
-/// From one address to another.
+/// A (source, destination) address pair.
 type Direction = (IpAddr, IpAddr);
 
-/// How long a packet travels, drawn evenly between both ends.
+/// The range of one-way packet latency, sampled uniformly.
 #[derive(Clone, Copy, Debug)]
 pub struct Latency {
-    /// The fastest packet.
+    /// The minimum latency.
     pub min: Duration,
-    /// The slowest packet.
+    /// The maximum latency.
     pub max: Duration,
 }
 
 impl Default for Latency {
-    /// What pods of one cluster see, kernels and proxies included.
+    /// Returns typical pod-to-pod latency within a cluster, including kernel and proxy overhead.
     fn default() -> Self {
         Self { min: Duration::from_micros(200), max: Duration::from_millis(1) }
     }
@@ -52,7 +50,7 @@ pub(super) struct Links {
     cut: BTreeMap<Direction, Vec<(Instant, Packet)>>,
     retransmission: Retransmission,
     silent: BTreeSet<IpAddr>,
-    /// The silent addresses of machines that are lost, not of none.
+    /// The addresses in `silent` that belong to lost nodes, as opposed to unassigned ones.
     lost: BTreeSet<IpAddr>,
 }
 
@@ -72,7 +70,7 @@ impl Links {
         }
     }
 
-    /// Puts a packet on the wire.
+    /// Schedules a packet for delivery, unless a fault drops or holds it.
     pub(super) fn send(&mut self, now: Instant, packet: Packet) {
         let direction = (packet.src, packet.dst);
         if self.silent.contains(&packet.src) || self.silent.contains(&packet.dst) {
@@ -101,9 +99,8 @@ impl Links {
         self.sent += 1;
     }
 
-    /// tokio's timers have a resolution of one millisecond and round up, which would make every
-    /// packet take at least that. Rounding by chance keeps the mean: 0.3 ms is 1 ms for three
-    /// packets out of ten, and none for the others.
+    /// Samples a latency in whole milliseconds. tokio's timers round up to 1 ms, so this rounds randomly to preserve
+    /// the mean: 0.3 ms becomes 1 ms for 30 % of packets and 0 for the rest.
     fn draw(&mut self) -> Duration {
         let drawn = self.random.random_range(self.latency.min..=self.latency.max);
         let whole = Duration::from_millis(u64::try_from(drawn.as_millis()).unwrap_or(u64::MAX));
@@ -112,7 +109,7 @@ impl Links {
         whole + if up { Duration::from_millis(1) } else { Duration::ZERO }
     }
 
-    /// The next packet that has arrived by now.
+    /// Removes and returns the next packet that is due by `now`.
     pub(super) fn arrived(&mut self, now: Instant) -> Option<Packet> {
         self.retransmission.passed(now);
         loop {
@@ -127,13 +124,13 @@ impl Links {
         }
     }
 
-    /// When the next packet arrives.
+    /// Returns the arrival time of the next packet.
     pub(super) fn next_arrival(&self) -> Option<Instant> {
         self.travelling.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Parks what travels in this direction until [`Links::heal`]: at once, so that it stays before
-    /// what is sent during the cut.
+    /// Holds packets from `from` to `to` until [`Links::heal`]. Packets already in flight are held too, which preserves
+    /// their order.
     pub(super) fn cut(&mut self, from: IpAddr, to: IpAddr) {
         let parked = self.cut.entry((from, to)).or_default();
         let is_hit = |packet: &Packet| (packet.src, packet.dst) == (from, to);
@@ -142,7 +139,7 @@ impl Links {
         self.travelling.retain(|_, packet| !is_hit(packet));
     }
 
-    /// Ends a cut. What was parked is sent when TCP would try again.
+    /// Ends a partition. Held packets are sent at TCP's next retransmission time.
     pub(super) fn heal(&mut self, now: Instant, from: IpAddr, to: IpAddr) {
         for (lost, packet) in self.cut.remove(&(from, to)).unwrap_or_default() {
             match self.retransmission.healed(now, lost, &packet) {
@@ -152,7 +149,7 @@ impl Links {
         }
     }
 
-    /// Adds to the latency of one direction; zero ends it.
+    /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
     pub(super) fn slow(&mut self, from: IpAddr, to: IpAddr, by: Duration) {
         if by.is_zero() {
             self.slower.remove(&(from, to));
@@ -161,26 +158,26 @@ impl Links {
         }
     }
 
-    /// Nothing leaves or reaches the address until [`Links::speak`].
+    /// Drops all packets to and from `ip` until [`Links::bring_up`].
     pub(super) fn silence(&mut self, ip: IpAddr) {
         self.silent.insert(ip);
         self.lost.insert(ip);
     }
 
-    /// Ends a silence.
+    /// Lets `ip` send and receive packets again.
     pub(super) fn speak(&mut self, ip: IpAddr) {
         self.silent.remove(&ip);
         self.lost.remove(&ip);
     }
 
-    /// Whether packets in this direction arrive.
+    /// Whether packets from `from` currently reach `to`.
     pub(super) fn reaches(&self, from: IpAddr, to: IpAddr) -> bool {
         !self.cut.contains_key(&(from, to))
             && !self.silent.contains(&from)
             && !self.silent.contains(&to)
     }
 
-    /// Whether nothing hinders any packet.
+    /// Whether there is no partition, extra latency, lost node or pending retransmission.
     pub(super) fn are_whole(&self) -> bool {
         self.cut.is_empty()
             && self.slower.is_empty()
@@ -188,7 +185,7 @@ impl Links {
             && self.retransmission.is_over()
     }
 
-    /// Forgets the faults of an address that changes hands. What it sent last still arrives.
+    /// Clears the faults of a released address and makes it unreachable. Packets that it already sent still arrive.
     pub(super) fn forget(&mut self, ip: IpAddr) {
         let concerns = |(from, to): &Direction| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));
@@ -198,7 +195,7 @@ impl Links {
         self.lost.remove(&ip);
     }
 
-    /// How many packets were put on the wire so far.
+    /// Returns the number of packets sent so far.
     pub(super) fn sent(&self) -> u64 {
         self.sent
     }
@@ -227,7 +224,7 @@ mod tests {
         Packet { src, dst, ttl: 64, payload: Transport::Udp(datagram) }
     }
 
-    /// Numbers of the packets that arrive until `at`, in order.
+    /// Returns the numbers of the packets that arrive by `at`, in order.
     fn arrivals(links: &mut Links, at: Instant) -> Vec<u16> {
         let arrived = std::iter::from_fn(|| links.arrived(at));
         arrived
@@ -292,7 +289,7 @@ mod tests {
         assert_eq!(
             arrivals(&mut links, start + Duration::from_secs(1)),
             [2],
-            "sent before it fell silent"
+            "a packet sent before the host went down still arrives"
         );
     }
 

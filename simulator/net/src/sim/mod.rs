@@ -1,9 +1,9 @@
-//! The simulated network: real TCP state machines, simulated wires, virtual time.
+//! The simulated network: TCP state machines connected by simulated links, in virtual time.
 //!
-//! Owns: the hosts of one paused current-thread runtime and the pump that moves their packets.
-//! Always holds: nothing happens unless a packet arrives or a socket changes, so that an idle
-//! world costs nothing; the same seed gives the same packets at the same times.
-//! Deliberately does not know: what the hosts are, and which faults are worth making.
+//! All hosts share one paused current-thread runtime.
+//!
+//! Invariants: the network does work only when a packet arrives or a socket changes, so idle time is free. The same
+//! seed gives the same packets at the same times.
 
 mod flow;
 mod links;
@@ -42,12 +42,12 @@ use super::{
 };
 use crate::trace::Trace;
 
-/// What a simulated network is made of.
+/// Configuration of a [`SimNet`].
 #[derive(Clone, Copy, Debug)]
 pub struct SimNetOptions {
-    /// How long packets travel.
+    /// The one-way packet latency.
     pub latency: Latency,
-    /// How many hosts can live at once. Every packet costs a little for each of them.
+    /// The maximum number of hosts at a time. The cost of each packet grows with this number.
     pub addresses: u16,
 }
 
@@ -57,7 +57,7 @@ impl Default for SimNetOptions {
     }
 }
 
-/// A simulated network; a clone is another handle on the same one.
+/// A simulated network. Clones share the same network.
 #[derive(Clone)]
 pub struct SimNet {
     shared: Arc<Shared>,
@@ -67,7 +67,7 @@ pub struct SimNet {
 struct Shared {
     hosts: Hosts,
     scope: Scope,
-    /// None before the network is installed and after it is taken down.
+    /// `None` before [`SimNet::install`] and after [`SimNet::uninstall`].
     switch: Mutex<Option<Switch>>,
     wake: Wake,
     trace: Mutex<Option<Trace>>,
@@ -76,12 +76,12 @@ struct Shared {
     guard: Mutex<Option<Guard>>,
 }
 
-/// A task that still lives although the boot that it belongs to is over.
+/// The tasks that are still alive after their host was killed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leftover {
-    /// Name of the host.
+    /// The name of the host.
     pub host: String,
-    /// How many tasks are left of it.
+    /// The number of leaked tasks.
     pub tasks: usize,
 }
 
@@ -92,7 +92,7 @@ impl fmt::Display for Leftover {
 }
 
 impl SimNet {
-    /// A network that is not installed yet.
+    /// Creates a network. Call [`SimNet::install`] before using it.
     #[must_use]
     pub fn new(options: SimNetOptions) -> Self {
         let shared = Shared {
@@ -108,7 +108,7 @@ impl SimNet {
         Self { shared: Arc::new(shared), options }
     }
 
-    /// Makes the runtime tell this network which task is running. `also` runs before every poll.
+    /// Adds runtime hooks that track which host each task belongs to. `also` runs before every poll.
     #[cfg(tokio_unstable)]
     pub fn watch_tasks(&self, builder: &mut Builder, also: impl Fn() + Send + Sync + 'static) {
         let scope = || self.shared.scope.clone();
@@ -123,10 +123,10 @@ impl SimNet {
             .on_task_terminate(move |task| ended.ended(task.id()));
     }
 
-    /// Starts the network on this thread; call it inside the runtime that was built for it.
+    /// Starts the network on this thread. Call it inside the runtime that was built for it.
     ///
     /// # Panics
-    /// When another simulated network is installed on this thread.
+    /// If another simulated network is installed on this thread.
     pub fn install(&self, random: SmallRng, trace: Trace) {
         let links = Links::new(self.options.latency, random);
         *self.shared.switch.lock() = Some(Switch::install(addresses(self.options), links));
@@ -134,19 +134,19 @@ impl SimNet {
         tokio::spawn(Pump::new(Arc::clone(&self.shared)));
     }
 
-    /// Takes the network down; call it on the same thread, after the runtime was dropped.
+    /// Shuts the network down. Call it on the thread that installed it, after dropping the runtime.
     pub fn uninstall(&self) {
         drop(self.shared.switch.lock().take());
     }
 
-    /// Live tasks of a host, of any boot.
+    /// Returns the number of live tasks of `host`, across all its boots.
     #[must_use]
     pub fn live_tasks(&self, host: HostId) -> usize {
         self.shared.scope.live_on(host)
     }
 
-    /// Tasks that outlived the boot that they belong to. A task is gone a moment after its host
-    /// died, when the runtime has come round to it.
+    /// Returns the tasks that outlived their host. Aborted tasks are included until the runtime next runs and drops
+    /// them.
     #[must_use]
     pub fn leftovers(&self) -> Vec<Leftover> {
         let mut count = std::collections::BTreeMap::<HostId, usize>::new();
@@ -159,25 +159,25 @@ impl SimNet {
         count.into_iter().map(named).collect()
     }
 
-    /// Packets put on the wire so far.
+    /// Returns the number of packets sent so far.
     #[must_use]
     pub fn packets(&self) -> u64 {
         self.shared.switch(|switch| switch.links.sent())
     }
 
-    /// How often tasks were polled so far: the best count of what a simulation has cost.
+    /// Returns the total number of task polls, which is the best measure of a simulation's cost.
     #[must_use]
     pub fn polls(&self) -> u64 {
         self.shared.scope.polls()
     }
 
-    /// The host's TCP connections: own address, peer's address.
+    /// Returns the host's TCP connections as (local address, peer address).
     #[must_use]
     pub fn connections(&self, host: HostId) -> Vec<(SocketAddr, SocketAddr)> {
         switch::connections(self.shared.hosts.ip(host))
     }
 
-    /// Whether `to`, if it serves anybody, would answer what `from` asks.
+    /// Whether packets pass in both directions between the hosts and `to` is not paused.
     #[must_use]
     pub fn answers(&self, from: HostId, to: HostId) -> bool {
         let (asking, asked) = (self.ip(from), self.ip(to));
@@ -187,25 +187,25 @@ impl SimNet {
         passes && !self.shared.hosts.is_frozen(to)
     }
 
-    /// Adds to the latency of one direction; zero ends it.
+    /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
     pub fn slow(&self, from: HostId, to: HostId, by: Duration) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
         self.shared.switch(|switch| switch.links.slow(from_ip, to_ip, by));
-        self.shared.record(format_args!("{by:?} slower: {}", self.pair(from, to)));
+        self.shared.record(format_args!("extra latency set to {by:?}: {}", self.pair(from, to)));
     }
 
-    /// Sets how many bytes each connection carries in a second, which decides how long a large
-    /// database takes to copy. Copies that are under way go on at the new pace.
+    /// Sets the bandwidth of each connection, which determines how long copying a large database takes. Also applies to
+    /// copies in progress.
     pub fn set_bandwidth(&self, bytes_per_second: u64) {
         self.shared.bandwidth.store(bytes_per_second, Ordering::Relaxed);
-        self.shared.record(format_args!("carries {bytes_per_second} bytes a second"));
+        self.shared.record(format_args!("bandwidth set to {bytes_per_second} bytes/s"));
     }
 
     fn pair(&self, from: HostId, to: HostId) -> String {
         format!("{} -> {}", self.shared.hosts.name(from), self.shared.hosts.name(to))
     }
 
-    /// The kernel of a host, and the boot that a call on its behalf belongs to.
+    /// Returns the host's kernel, and the boot to which the caller's new sockets belong.
     fn place(&self, host: HostId) -> (Kernel, Boot) {
         let boot = match self.shared.scope.current() {
             Some(boot) if boot.host == host => boot,
@@ -221,7 +221,7 @@ impl Net for SimNet {
         let host = self.shared.hosts.add(name)?;
         let ip = self.ip(host);
         self.shared.switch(|switch| switch.links.speak(ip));
-        self.shared.record(format_args!("host {name} has {ip}"));
+        self.shared.record(format_args!("added host {name} with address {ip}"));
         Ok(host)
     }
 
@@ -233,7 +233,10 @@ impl Net for SimNet {
         let ip = self.ip(host);
         self.shared.switch(|switch| switch.links.forget(ip));
         self.shared.hosts.remove(host);
-        self.shared.record(format_args!("host {} gave {ip} back", self.shared.hosts.name(host)));
+        self.shared.record(format_args!(
+            "removed host {} and released address {ip}",
+            self.shared.hosts.name(host)
+        ));
     }
 
     fn set_guard(&self, guard: Guard) {
@@ -251,7 +254,7 @@ impl Net for SimNet {
 
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>> {
         let (kernel, boot) = self.place(from);
-        // Connections to itself use the host's own address, so that a kill finds both ends.
+        // Use the host's own address for loopback connections, so that killing the host finds both ends.
         let ip = if to.ip().is_loopback() { self.ip(from) } else { to.ip() };
         let guard = self.shared.guard.lock().clone();
         if guard.is_some_and(|admits| !admits(self.ip(from), SocketAddr::new(ip, to.port()))) {
@@ -301,14 +304,14 @@ impl Net for SimNet {
     fn cut(&self, from: HostId, to: HostId) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
         self.shared.switch(|switch| switch.links.cut(from_ip, to_ip));
-        self.shared.record(format_args!("cut: {}", self.pair(from, to)));
+        self.shared.record(format_args!("partitioned: {}", self.pair(from, to)));
     }
 
     fn heal(&self, from: HostId, to: HostId) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
         self.shared.switch(|switch| switch.links.heal(Instant::now(), from_ip, to_ip));
         self.shared.changed();
-        self.shared.record(format_args!("healed: {}", self.pair(from, to)));
+        self.shared.record(format_args!("partition healed: {}", self.pair(from, to)));
     }
 
     fn bandwidth(&self) -> u64 {
@@ -333,7 +336,7 @@ impl Shared {
         self.switch.lock().is_some()
     }
 
-    /// Some socket changed: the pump has to look.
+    /// Wakes the packet pump because a socket changed.
     fn changed(&self) {
         self.wake.set();
     }
@@ -343,7 +346,12 @@ impl Shared {
     }
 
     fn switch<R>(&self, action: impl FnOnce(&mut Switch) -> R) -> R {
-        action(self.switch.lock().as_mut().expect("used only between install and uninstall"))
+        action(
+            self.switch
+                .lock()
+                .as_mut()
+                .expect("the network is used only between install and uninstall"),
+        )
     }
 
     fn record(&self, what: fmt::Arguments<'_>) {
@@ -353,7 +361,7 @@ impl Shared {
     }
 }
 
-/// 10.244.0.10 and on, as a cluster's pod network would have them.
+/// Returns the host addresses, starting at 10.244.0.10 as in a typical pod network.
 fn addresses(options: SimNetOptions) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(10, 244, 0, 10));
     (0..u32::from(options.addresses)).map(move |index| Ipv4Addr::from(first + index))

@@ -1,7 +1,5 @@
-//! The task that runs the switch when there is something to do.
-//!
-//! Owns: the flag that says a socket changed, and the timer of the next arrival.
-//! Always holds: the pump sleeps until a socket changed or a packet arrives.
+//! The packet pump: the task that moves packets through the switch. It sleeps until a socket changes or a packet is
+//! due.
 
 use std::{
     future::Future,
@@ -18,7 +16,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Shared;
 
-/// Wakes the pump. As one more task of the run queue it comes last, which batches writes.
+/// Wakes the packet pump. The pump joins the back of the run queue, which batches socket writes.
 #[derive(Default)]
 pub(super) struct Wake {
     set: AtomicBool,
@@ -38,7 +36,7 @@ impl Wake {
 pub(super) struct Pump {
     shared: Arc<Shared>,
     arrival: Pin<Box<Sleep>>,
-    /// Packets were delivered, and the tasks that wait for them are having their turn.
+    /// Whether the pump has yielded so that tasks can process the packets just delivered.
     waited: bool,
 }
 
@@ -47,8 +45,8 @@ impl Pump {
         Self { shared, arrival: Box::pin(sleep_until(Instant::now())), waited: false }
     }
 
-    /// One round. Returns when the next packet arrives, or None to be polled again after the other
-    /// tasks that are ready: what they answer leaves together with what their kernel acknowledges.
+    /// Delivers and forwards packets once, and returns when to wake next. `None` means yield to the other ready tasks
+    /// first, so that their replies are sent together with the ACKs.
     fn round(&mut self) -> Option<Next> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.switch(|switch| {
@@ -70,7 +68,7 @@ impl Pump {
     }
 }
 
-/// When there is something to do again, if nobody says otherwise.
+/// The time at which the pump must run next, unless a socket changes earlier.
 enum Next {
     At(Instant),
     Never,

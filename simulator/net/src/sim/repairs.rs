@@ -1,8 +1,6 @@
-//! What turmoil-net 0.1's TCP leaves out and hosts can notice.
+//! Workarounds for TCP behavior that turmoil-net 0.1 lacks and that hosts could notice.
 //!
-//! Owns: which connections were closed by their process, and which handshakes are half done.
-//! Always holds: both sets only hold connections that the kernels still know, give or take a prune.
-//! Deliberately does not know: how packets travel; it looks at each one that leaves or arrives.
+//! Inspects every packet to track closed sockets and half-open connections. Stale entries are pruned periodically.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,19 +9,18 @@ use std::{
 
 use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 
-/// One end of a connection: its own address, then its peer's.
+/// One end of a TCP connection, as (local address, peer address).
 pub(super) type Connection = (SocketAddr, SocketAddr);
 
-/// What to do with a packet that has arrived.
+/// The action to take for an arriving packet.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
     Deliver,
-    /// Reset both ends instead: it is data for a socket that its process has closed. Linux answers
-    /// so; turmoil-net would acknowledge and swallow it, and the sender would never find out.
+    /// Reset both ends, as Linux does for data sent to a closed socket. turmoil-net would acknowledge and discard the
+    /// data, so the sender would never notice.
     ResetBoth(Connection),
-    /// Deliver this acknowledgement first: the packet is a RST for a connection whose handshake is
-    /// half done. turmoil-net would forget to take it off the port, which could never be bound
-    /// again; a connection that is complete before it breaks is accepted, and then fails.
+    /// Deliver this ACK first, because the packet is a RST for a half-open connection. turmoil-net would leak that
+    /// connection, and its port could never be bound again. A completed connection is accepted and then fails.
     CompleteFirst(Packet),
 }
 
@@ -31,14 +28,14 @@ pub(super) enum Arrival {
 pub(super) struct Repairs {
     closed: BTreeSet<Connection>,
     prune_at: usize,
-    /// Connections whose SYN has arrived and was not answered yet.
+    /// Connections that received a SYN and have not answered it yet.
     asked: BTreeSet<Connection>,
-    /// Connections that have answered a SYN, with the number that completes the handshake.
+    /// Connections that sent a SYN-ACK, with the ACK number that completes the handshake.
     handshakes: BTreeMap<Connection, u32>,
 }
 
 impl Repairs {
-    /// Looks at a packet that leaves a host.
+    /// Records the handshake if the outgoing packet is a SYN-ACK.
     pub(super) fn sent(&mut self, packet: &Packet) {
         let Transport::Tcp(segment) = &packet.payload else {
             return;
@@ -48,7 +45,7 @@ impl Repairs {
         }
     }
 
-    /// Looks at a packet that is about to be delivered.
+    /// Records an arriving packet and decides how to deliver it.
     pub(super) fn arrived(&mut self, packet: &Packet) -> Arrival {
         let Transport::Tcp(segment) = &packet.payload else {
             return Arrival::Deliver;
@@ -80,8 +77,8 @@ impl Repairs {
         Arrival::Deliver
     }
 
-    /// Is it a RST that came together with the SYN? What the kernel answers to that has to leave
-    /// first, so that [`Repairs::arrived`] knows how to complete the handshake.
+    /// Whether the packet is a RST for an unanswered SYN. The SYN-ACK must be sent first, so that
+    /// [`TcpWorkarounds::on_arrival`] knows how to complete the handshake.
     pub(super) fn comes_too_soon(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else {
             return false;
@@ -90,37 +87,37 @@ impl Repairs {
         segment.flags.rst && self.asked.contains(&(local, peer))
     }
 
-    /// The kernels have sent all that they had to say.
+    /// Records that all kernels have flushed their output, so every SYN has been answered.
     pub(super) fn all_sent(&mut self) {
         self.asked.clear();
     }
 
-    /// A process has closed its end. True when it is time to [`Repairs::prune`].
+    /// Records that a process closed its socket. Returns whether [`TcpWorkarounds::prune`] is due.
     pub(super) fn closed(&mut self, connection: Connection) -> bool {
         self.closed.insert(connection);
         self.closed.len() > self.prune_at
     }
 
-    /// Forgets connections that no kernel knows any more.
+    /// Drops the state of connections that are not in `live`.
     pub(super) fn prune(&mut self, live: &BTreeSet<Connection>) {
         self.closed.retain(|connection| live.contains(connection));
         self.handshakes.retain(|connection, _| live.contains(connection));
         self.prune_at = 256 + 2 * self.closed.len();
     }
 
-    /// Is this end waiting for the last packet of a handshake?
+    /// Whether this end sent a SYN-ACK and is waiting for the final ACK.
     pub(super) fn is_half_done(&self, connection: &Connection) -> bool {
         self.handshakes.contains_key(connection)
     }
 
-    /// The machine behind the address is gone.
+    /// Drops the state of all sockets of the host at `ip`.
     pub(super) fn forget(&mut self, ip: IpAddr) {
         self.closed.retain(|(local, _)| local.ip() != ip);
         self.handshakes.retain(|(local, _), _| local.ip() != ip);
     }
 }
 
-/// A RST.
+/// Builds a RST packet.
 pub(super) fn reset(from: SocketAddr, to: SocketAddr) -> Packet {
     bare(from, to, 0, TcpFlags { rst: true, ..TcpFlags::default() })
 }
@@ -138,7 +135,7 @@ fn bare(from: SocketAddr, to: SocketAddr, ack: u32, flags: TcpFlags) -> Packet {
     Packet { src: from.ip(), dst: to.ip(), ttl: 64, payload: Transport::Tcp(segment) }
 }
 
-/// The end that sent it, then the end that it is for.
+/// Returns the packet's (source, destination) socket addresses.
 pub(super) fn sender(packet: &Packet, segment: &TcpSegment) -> Connection {
     (SocketAddr::new(packet.src, segment.src_port), SocketAddr::new(packet.dst, segment.dst_port))
 }

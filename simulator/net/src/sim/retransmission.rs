@@ -1,9 +1,7 @@
-//! When TCP sends again what a cut has swallowed.
+//! Models TCP retransmission backoff after a network partition heals.
 //!
-//! Owns: the time at which each connection goes on after a cut has healed.
-//! Always holds: a connection waits as long again as it was cut off, up to two minutes, since every
-//! attempt waits twice as long as the one before (RFC 6298, section 5.5); whoever dials anew meanwhile
-//! does not wait. What is sent on a waiting connection waits with the rest of it.
+//! The timeout doubles with each attempt, up to two minutes (RFC 6298, section 5.5), so a connection can stall about as
+//! long again as the partition lasted. Later packets on that connection wait too; new connections do not.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
@@ -15,19 +13,20 @@ use super::{
     repairs::{Connection, sender},
 };
 
-/// Until the first attempt, once a connection is open (Linux, `TCP_RTO_MIN`).
+/// The initial retransmission timeout of an established connection (Linux's `TCP_RTO_MIN`).
 const FIRST: Duration = Duration::from_millis(200);
-/// The same while it is being opened (RFC 6298, section 2.1).
+/// The initial retransmission timeout of a SYN (RFC 6298, section 2.1).
 const FIRST_OPENING: Duration = Duration::from_secs(1);
-/// Between two attempts at most (Linux, `TCP_RTO_MAX`).
+/// The maximum retransmission timeout (Linux's `TCP_RTO_MAX`).
 const LONGEST: Duration = Duration::from_secs(120);
 
-/// Connections that wait for their next attempt, each by the end that sends.
+/// The next retransmission time of each stalled connection, keyed by the sending end.
 #[derive(Default)]
 pub(super) struct Retransmission(BTreeMap<Connection, Instant>);
 
 impl Retransmission {
-    /// A packet that was swallowed at `lost` could pass from now on. When it does; None: at once.
+    /// Schedules the retransmission of a packet lost at `lost`, after a partition heals. Returns its time, or `None` if
+    /// the packet can be sent immediately.
     pub(super) fn healed(
         &mut self,
         now: Instant,
@@ -45,7 +44,7 @@ impl Retransmission {
         Some(*self.0.entry(end).or_insert_with(|| next_attempt(lost, first, now)))
     }
 
-    /// When a packet that is sent now leaves, if its connection waits.
+    /// Returns the time until which `packet` must wait, if its connection is waiting to retransmit.
     pub(super) fn waits(&self, packet: &Packet) -> Option<Instant> {
         if self.0.is_empty() {
             return None;
@@ -58,17 +57,17 @@ impl Retransmission {
         }
     }
 
-    /// Connections that were due by now wait no longer.
+    /// Removes the timers that have expired by `now`.
     pub(super) fn passed(&mut self, now: Instant) {
         self.0.retain(|_, at| *at > now);
     }
 
-    /// Nobody waits.
+    /// Whether no connection is waiting to retransmit.
     pub(super) fn is_over(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The machine behind the address is gone.
+    /// Removes the timers of all connections to or from `ip`.
     pub(super) fn forget(&mut self, ip: IpAddr) {
         let concerns = |(local, peer): &Connection| local.ip() == ip || peer.ip() == ip;
         self.0.retain(|end, _| !concerns(end));
@@ -95,7 +94,7 @@ mod tests {
             let healed = lost + Duration::from_secs(cut);
             (next_attempt(lost, FIRST, healed) - healed).as_secs()
         };
-        // Real etcd found back 14 s after a cut of 40 s.
+        // Real etcd reconnected 14 s after the end of a 40 s partition.
         assert_eq!([5, 12, 40, 60, 900].map(after), [1, 0, 11, 42, 24]);
     }
 }

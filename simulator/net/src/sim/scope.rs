@@ -1,12 +1,8 @@
-//! Which host the running task belongs to.
+//! Tracks which host, and which boot of it, each tokio task belongs to.
 //!
-//! Owns: the present boot, and the boot of every live task of the runtime.
-//! Always holds: a task belongs to the boot of the task that spawned it, for its whole life.
-//! Deliberately does not know: sockets; those carry their own boot.
-//!
-//! Library code spawns tasks of its own (hyper's connections, kube's reconciles). tokio's task
-//! hooks see them all, so that a dial from such a task is made by the right boot, and the tasks
-//! that outlive their host can be counted.
+//! A task inherits the boot of the task that spawned it. tokio's task hooks also see the tasks that libraries spawn
+//! (hyper's connections, kube's reconciles), so their connections are attributed to the right boot, and tasks that
+//! outlive their host can be counted.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -21,7 +17,7 @@ use tokio::task::Id;
 
 use crate::{HostId, hosts::Boot};
 
-/// Task numbers are unique already; hashing them would only cost time.
+/// An identity hasher for task IDs, which are already unique.
 #[derive(Default)]
 struct TaskNumber(u64);
 
@@ -46,17 +42,17 @@ struct State {
     polls: u64,
 }
 
-/// The scope of one runtime; a clone is another handle on the same one.
+/// Maps the tasks of one runtime to their hosts. Clones share the same state.
 #[derive(Clone, Default)]
 pub(super) struct Scope(Arc<Mutex<State>>);
 
 impl Scope {
-    /// The boot of the running task; none for tasks that belong to the world itself.
+    /// Returns the boot of the running task, or `None` if the task is not on a host.
     pub(super) fn current(&self) -> Option<Boot> {
         self.0.lock().current
     }
 
-    /// Runs `action` as if a task of `boot` did it.
+    /// Runs `action` with `boot` as the current boot, so that spawned tasks inherit it.
     pub(super) fn within<R>(&self, boot: Boot, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
@@ -64,17 +60,17 @@ impl Scope {
         result
     }
 
-    /// How many live tasks belong to each host, by boot; in no particular order.
+    /// Returns the boot of each live task, in no particular order.
     pub(super) fn live(&self) -> Vec<Boot> {
         self.0.lock().tasks.values().copied().collect()
     }
 
-    /// How many live tasks a host has, of any boot.
+    /// Returns the number of live tasks of `host`, across all its boots.
     pub(super) fn live_on(&self, host: HostId) -> usize {
         self.0.lock().tasks.values().filter(|boot| boot.host == host).count()
     }
 
-    /// How often tasks were polled, those of the world itself included.
+    /// Returns the total number of task polls, including tasks that are not on a host.
     pub(super) fn polls(&self) -> u64 {
         self.0.lock().polls
     }

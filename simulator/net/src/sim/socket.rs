@@ -1,9 +1,7 @@
-//! Sockets that know which boot of which host they belong to.
+//! Wrappers for turmoil-net's sockets that tie each one to a host and boot.
 //!
-//! Owns: the stream, listener and dial that wrap turmoil-net's.
-//! Always holds: turmoil-net is told the right kernel before every call, also in `Drop`. Its file
-//! numbers start from 1 in every kernel, so a call under the wrong one hits another host's socket
-//! and nobody notices.
+//! Invariants: the socket's kernel is made current before every call, including in `Drop`. File descriptors start at 1
+//! in every kernel, so a call under the wrong kernel would silently use another host's socket.
 
 use std::{
     future::{Future, poll_fn},
@@ -23,12 +21,12 @@ use crate::{
     hosts::{Boot, Gate},
 };
 
-/// Something of turmoil-net's that lives in one kernel.
+/// A turmoil-net socket or connect future, bound to one host's kernel.
 pub(super) struct Pinned<S> {
     shared: Arc<Shared>,
     kernel: Kernel,
     boot: Boot,
-    /// Taken only when dropped.
+    /// `None` only during `Drop`.
     inner: Option<S>,
 }
 
@@ -39,10 +37,10 @@ impl<S> Pinned<S> {
 
     fn inner(&mut self) -> &mut S {
         turmoil_net::set_current(self.kernel);
-        self.inner.as_mut().expect("taken only when dropped")
+        self.inner.as_mut().expect("`inner` is None only during Drop")
     }
 
-    /// Pending while the host is frozen, an error once its boot is over.
+    /// Returns `Pending` while the host is paused, and an error once it was killed.
     fn gate(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
         match self.shared.hosts.gate(self.boot, context) {
             Gate::Open => Poll::Ready(Ok(())),
@@ -62,15 +60,16 @@ impl<S> Drop for Pinned<S> {
             drop(inner);
             self.shared.changed();
         } else {
-            // The kernel that it would tell is gone. A file number holds nothing else.
+            // The kernel is gone, so `drop` cannot close the socket. Leaking is safe: it holds only a descriptor
+            // number.
             std::mem::forget(inner);
         }
     }
 }
 
 impl Shared {
-    /// A new dial or listener waits while the host is frozen. It waits for ever when the boot is
-    /// over: what outlived its host must not come back with an error and try again and again.
+    /// Returns `Ready` if `boot` may connect or bind. Stays pending while the host is paused, and forever once it was
+    /// killed, so that a leaked task does not retry in a loop.
     fn may_start(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
         match self.hosts.gate(boot, context) {
             Gate::Open => Poll::Ready(()),
@@ -81,7 +80,7 @@ impl Shared {
 
 type DialFuture = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
-/// A connection being made.
+/// Opens a TCP connection from the given host to `to`.
 pub(super) async fn dial(
     shared: Arc<Shared>,
     kernel: Kernel,
@@ -100,7 +99,7 @@ pub(super) async fn dial(
     Ok(Stream::new(SimStream(Pinned::new(shared, kernel, boot, stream))))
 }
 
-/// Listens on a port of every address of the host.
+/// Listens on `port` on all addresses of the host.
 pub(super) async fn bind(
     shared: Arc<Shared>,
     kernel: Kernel,
@@ -109,7 +108,7 @@ pub(super) async fn bind(
 ) -> io::Result<Box<dyn Listener>> {
     poll_fn(|context| shared.may_start(boot, context)).await;
     turmoil_net::set_current(kernel);
-    // Ready at once: turmoil-net binds without waiting, so no other task runs in between.
+    // turmoil-net binds without yielding, so no other task can switch the current kernel in between.
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.map_err(|error| {
         io::Error::new(error.kind(), format!("listen tcp 0.0.0.0:{port}: bind: {error}"))
     })?;

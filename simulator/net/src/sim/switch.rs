@@ -1,8 +1,6 @@
-//! The switch between the kernels of all hosts.
+//! The network switch that connects turmoil-net's kernels, one per address.
 //!
-//! Owns: turmoil-net's kernels, one per address, and the packets between them.
-//! Always holds: packets reach kernels only through here, in the order of their arrival.
-//! Deliberately does not know: tasks, and when to look; the pump does.
+//! Invariants: packets reach a kernel only through the switch, in order of arrival.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +17,7 @@ use super::{
 };
 use crate::Death;
 
-/// turmoil-net's name for the kernel behind an address.
+/// turmoil-net's ID for the simulated kernel of one address.
 pub(super) type Kernel = turmoil_net::HostId;
 
 pub(super) struct Switch {
@@ -31,10 +29,10 @@ pub(super) struct Switch {
     outgoing: Vec<Packet>,
 }
 
-/// The kernel's limits. Each value works around a gap of turmoil-net 0.1:
-/// - retransmission counts passes of the switch instead of time, and nothing is ever lost here;
-/// - a receive window that once closed never opens again, so it must not close;
-/// - an MTU as large as a window makes large transfers cheap.
+/// Returns the kernel configuration. Each value works around a limitation of turmoil-net 0.1:
+/// - retransmission is disabled, because it counts switch passes instead of time, and no packet is ever lost here;
+/// - the receive buffer is large, because a closed receive window never reopens;
+/// - the MTU is as large as the window, which makes large transfers cheap.
 fn kernel_config() -> KernelConfig {
     KernelConfig::default()
         .retx_threshold(u32::MAX)
@@ -59,13 +57,10 @@ impl Switch {
     }
 
     pub(super) fn kernel(&self, ip: Ipv4Addr) -> Kernel {
-        *self
-            .kernels
-            .get(&ip)
-            .expect("hosts get their addresses from the list that made the kernels")
+        *self.kernels.get(&ip).expect("every host address has a kernel")
     }
 
-    /// Delivers what has arrived by now; true when some kernel may have something to send since.
+    /// Delivers the packets that are due by `now`. Returns whether any kernel may send something in response.
     pub(super) fn deliver_arrived(&mut self, now: Instant) -> bool {
         let mut answers = false;
         while let Some(packet) = self.links.arrived(now) {
@@ -75,7 +70,7 @@ impl Switch {
         answers
     }
 
-    /// Takes what the kernels want to send and puts it on the wire.
+    /// Collects the outgoing packets of all kernels and sends them.
     pub(super) fn forward(&mut self, now: Instant) {
         self.guard.egress_all(&mut self.outgoing);
         for packet in self.outgoing.drain(..) {
@@ -86,7 +81,7 @@ impl Switch {
         self.repairs.all_sent();
     }
 
-    /// Delivers and forwards until nothing more arrives now.
+    /// Delivers and forwards packets until no more are due at `now`.
     fn settle(&mut self, now: Instant) {
         loop {
             self.deliver_arrived(now);
@@ -112,7 +107,7 @@ impl Switch {
         self.guard.deliver(packet);
     }
 
-    /// The process has closed this end.
+    /// Records that a process closed its end of `connection`.
     pub(super) fn closed(&mut self, connection: Connection) {
         if self.repairs.closed(connection) {
             let live = self.kernels.keys().flat_map(|ip| connections(*ip)).collect();
@@ -121,8 +116,8 @@ impl Switch {
         }
     }
 
-    /// Ends every connection of an address as its dying process would: both ends learn of it, the
-    /// peers after the usual latency. A machine that is lost tells nobody, now or later.
+    /// Resets all connections of the killed host at `ip`. Peers get a RST after the usual latency, unless the whole
+    /// node was lost.
     pub(super) fn end(&mut self, now: Instant, ip: Ipv4Addr, death: Death) {
         self.settle(now);
         if death == Death::Node {
@@ -130,25 +125,25 @@ impl Switch {
         }
         for entry in tcp(ip) {
             let Some(peer) = entry.peer else { continue };
-            // Half-done ones go with the listener, which tells their peers.
+            // Half-open connections are closed with the listener, which notifies their peers.
             if self.repairs.is_half_done(&(entry.local, peer)) {
                 continue;
             }
             self.guard.deliver(reset(peer, entry.local));
-            // What the process has closed itself ends in peace: the peer has read or will read the
-            // last bytes, and a reset would throw them away.
+            // Do not reset a connection that the process already closed: a RST would discard data that the peer has not
+            // read yet.
             if !has_said_goodbye(&entry) {
                 self.links.send(now, reset(entry.local, peer));
             }
         }
         self.repairs.forget(IpAddr::V4(ip));
         self.flow.forget(IpAddr::V4(ip));
-        // The kernel lets go of connections that were closed before.
+        // Let the kernel release the connections that were already closed.
         self.settle(now);
     }
 }
 
-/// The TCP connections that a kernel knows, in the order they were made.
+/// Returns the TCP connections of the kernel at `ip`, in order of creation.
 pub(super) fn connections(ip: Ipv4Addr) -> Vec<Connection> {
     tcp(ip).filter_map(|entry| Some((entry.local, entry.peer?))).collect()
 }

@@ -1,4 +1,4 @@
-//! Users, roles and permissions.
+//! The test script commands for etcd's Auth API: users, roles and permissions.
 
 use etcd_client::proto::{
     PbAuthDisableRequest, PbAuthDisableResponse, PbAuthEnableRequest, PbAuthEnableResponse,
@@ -48,7 +48,7 @@ pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &st
             play.tokens.extend(token.map(|token| (text(name), token)));
             answer
         }
-        _ => panic!("no such line: {}", words.join(" ")),
+        _ => panic!("unknown script command: {}", words.join(" ")),
     }
 }
 
@@ -86,7 +86,7 @@ async fn about_users<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) 
             let answer = call(channel, "/etcdserverpb.Auth/UserList", ask).await;
             told(answer, |it: PbAuthUserListResponse| it.users.join(","))
         }
-        _ => panic!("no such line: {}", words.join(" ")),
+        _ => panic!("unknown script command: {}", words.join(" ")),
     }
 }
 
@@ -122,9 +122,11 @@ async fn about_roles<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) 
                 perm: Some(Default::default()),
             };
             if let Some(permission) = &mut ask.perm {
-                permission.perm_type =
-                    ["read", "write", "both"].iter().position(|it| it == kind).expect("a kind")
-                        as i32;
+                permission.perm_type = ["read", "write", "both"]
+                    .iter()
+                    .position(|it| it == kind)
+                    .expect("the permission is read, write or both")
+                    as i32;
                 (permission.key, permission.range_end) = range(keys);
             }
             let path = "/etcdserverpb.Auth/RoleGrantPermission";
@@ -138,11 +140,11 @@ async fn about_roles<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) 
             let answer = call(channel, path, ask).await;
             told(answer, |_: PbAuthRoleRevokePermissionResponse| text("done"))
         }
-        _ => panic!("no such line: {}", words.join(" ")),
+        _ => panic!("unknown script command: {}", words.join(" ")),
     }
 }
 
-/// `KEY`, `PREFIX*`, or `*` for all keys.
+/// Converts `KEY`, `PREFIX*` or `*` (all keys) to etcd's `key` and `range_end`.
 fn range(keys: &str) -> (Vec<u8>, Vec<u8>) {
     match keys.strip_suffix('*') {
         None => (keys.into(), Vec::new()),

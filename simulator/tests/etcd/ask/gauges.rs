@@ -1,7 +1,6 @@
-//! What a member shows on its metrics page.
+//! The test script commands that read a member's `/metrics`.
 //!
-//! Always holds: what was applied is told as the difference to the last look, since how many entries
-//! a cluster begins with is chance.
+//! The applied index is reported as the change since the previous read, because its initial value varies between runs.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +38,7 @@ pub(crate) async fn gauges<A: Arm>(play: &mut Play<'_, A>, name: &str) -> String
     )
 }
 
-/// To how many members there is a connection, and to how many there is none, as far as the member tells.
+/// Reports how many peers the member is and is not connected to, from `etcd_network_active_peers`.
 pub(crate) async fn connected<A: Arm>(play: &mut Play<'_, A>, name: &str) -> String {
     let Some((200, page)) = play.arm.page(name, "/metrics").await else {
         return "unreachable".to_owned();

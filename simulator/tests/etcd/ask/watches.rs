@@ -1,7 +1,8 @@
-//! Several watchers on one stream, and what ends them.
+//! The test script command for several watchers on one watch stream.
 //!
-//! `session ACT...` does one thing after the other and tells what came each time: `create:ID:KEY:FROM`, `cancel:ID`,
-//! `progress`, `put:KEY`, `kill:MEMBER`, and `end`, which waits for the end of the stream. Its client asks for a leader.
+//! `session ACT...` runs each action in order and reports the responses to it. The actions are `create:ID:KEY:FROM`,
+//! `cancel:ID`, `progress`, `put:KEY`, `kill:MEMBER`, and `end`, which waits for the stream to end. The client requires
+//! a leader.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::{
     play::Play,
 };
 
-/// Nothing more comes by itself after that.
+/// The time without a response after which an action is considered complete.
 const QUIET: Duration = Duration::from_millis(500);
 
 pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, acts: &[&str], via: &str) -> String {
@@ -54,13 +55,13 @@ pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, acts: &[&str], via: &str
             (["put", key], _) => put(play, key, via).await,
             (["kill", member], _) => play.arm.kill(member),
             (["progress" | "end"], _) => {}
-            _ => panic!("no such act: {act}"),
+            _ => panic!("unknown session action: {act}"),
         }
         if let Some(request_union) = union {
             let ask = PbWatchRequest { request_union: Some(request_union) };
             asks.send(ask).expect("the stream is open");
         }
-        // A member answers to nothing before it was asked something.
+        // A member does not respond until it has received the first request.
         if let Some(asks) = receiver.take() {
             match session(play.channel(via), "/etcdserverpb.Watch/Watch", asks).await {
                 Ok(opened) => answers = Some(opened),
@@ -81,7 +82,7 @@ async fn put<A: Arm>(play: &mut Play<'_, A>, key: &str, via: &str) {
         call(play.channel(via), "/etcdserverpb.KV/Put", ask).await;
 }
 
-/// All that comes until it is quiet, or the stream ends.
+/// Collects responses until none arrives for `patience`, or the stream ends.
 async fn heard(answers: &mut Streaming<PbWatchResponse>, patience: Duration) -> String {
     let mut all = Vec::new();
     loop {
@@ -91,7 +92,7 @@ async fn heard(answers: &mut Streaming<PbWatchResponse>, patience: Duration) -> 
             Ok(Err(status)) => return told(Err(refused(status)), |(): ()| String::new()),
             Err(_) if all.is_empty() => return "nothing".to_owned(),
             Err(_) => {
-                // Watchers hear of the same change in any order.
+                // Watchers receive the same event in any order.
                 all.sort();
                 return all.join(", ");
             }

@@ -1,7 +1,7 @@
-//! Validation of values by the keywords of the schema.
+//! Validates an object against the value keywords of its structural schema.
 //!
-//! Owns: the walk along object and schema, and which errors an update is forgiven.
-//! Always holds: every keyword that applies to a value is checked, in one fixed order.
+//! On update, errors in unchanged values are ignored (validation ratcheting). Every applicable keyword is checked, in a
+//! fixed order.
 
 mod limits;
 
@@ -13,17 +13,16 @@ use super::{
     schema::{Schema, Type},
 };
 
-/// Errors of a whole object.
+/// Returns all validation errors of `object`. On update, `old` is the stored object.
 pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Vec<FieldError> {
     visit(object, old, root, &FieldPath::root()).errors
 }
 
-/// What came out of checking one value.
+/// The result of validating one value.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     errors: Vec<FieldError>,
-    /// How many checks went well: among alternatives that all fail, the one that got furthest is
-    /// reported.
+    /// The number of checks that passed. If all alternatives fail, the one with the most passes is reported.
     passed: usize,
 }
 
@@ -41,7 +40,7 @@ impl Outcome {
     }
 }
 
-/// Checks a value; what an update leaves as it was is forgiven.
+/// Validates a value, ignoring its errors if an update leaves it unchanged.
 fn visit(value: &Value, old: Option<&Value>, schema: &Schema, path: &FieldPath) -> Outcome {
     let mut outcome = visit_anew(value, old, schema, path);
     if old == Some(value) {
@@ -141,7 +140,7 @@ fn alternatives(
     outcome: &mut Outcome,
 ) {
     let complaint = |what: String| {
-        // These complaints name the place in their text only.
+        // These errors carry the field path only in their message.
         let detail = format!("{:?} must {what}", path.name());
         FieldError::new(&FieldPath::root(), ErrorKind::Invalid, "", detail)
     };
@@ -184,7 +183,7 @@ fn alternatives(
     }
 }
 
-/// The first of the alternatives with the most checks passed.
+/// Returns the first of the alternatives with the most checks passed.
 fn best(outcomes: Vec<Outcome>) -> Outcome {
     let mut best = Outcome::default();
     for (i, outcome) in outcomes.into_iter().enumerate() {

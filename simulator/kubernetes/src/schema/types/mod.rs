@@ -1,10 +1,10 @@
-//! Which lists are keyed, sets or atomic, and which maps are atomic.
+//! [`TypeSchema`], the type tree that server-side apply and strategic merge patch use to merge objects.
 //!
-//! Owns: [`TypeSchema`], the tree that server-side apply and strategic merge patch walk along
-//! with an object; it is made from an OpenAPI schema, that of a CRD or the recorded one of a built-in kind.
-//! Always holds: a tree is immutable and shared; walking it never fails, because a place that
-//! the tree does not describe is [`Shape::Open`] or an error of the object.
-//! Deliberately does not know: required fields, defaults.
+//! It is built from the OpenAPI schema of a CRD or built-in kind, and says which lists are keyed, sets or atomic, and
+//! which maps are atomic. It does not cover required fields or defaults.
+//!
+//! Invariants: a tree is immutable and shared. A field that it does not describe is either [`Shape::Open`] or an error
+//! in the object.
 
 mod open_api;
 mod record;
@@ -18,19 +18,19 @@ use serde_json::Value;
 
 pub(crate) use record::{record, reference};
 
-/// The shape of one kind of object.
+/// The merge rules for the fields of one Kubernetes kind.
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
     pub(super) root: Arc<Node>,
-    /// What the server's typed, empty object of this kind serialises to. A create is tracked as
-    /// a change from it, which decides whether the entry of a parent field is recorded.
+    /// The serialized Go zero value of this kind. A create is tracked as a change from it, which decides whether a
+    /// parent field gets its own `managedFields` entry.
     pub(super) zero: Value,
-    /// Whether writes to the object and to its `status` ignore each other's part.
+    /// Whether `status` is a subresource, so that writes to it and to the rest of the object are separate.
     pub(super) status_subresource: bool,
 }
 
 impl TypeSchema {
-    /// The schema of a built-in kind.
+    /// Returns the schema of a built-in kind, or a deduced schema if the kind is unknown.
     #[must_use]
     pub fn builtin(group: &str, kind: &str) -> Self {
         static SHARED: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
@@ -44,13 +44,13 @@ impl TypeSchema {
         SHARED.get(&format!("{group} {kind}")).cloned().unwrap_or_else(Self::deduced)
     }
 
-    /// The schema of a custom resource: `openAPIV3Schema` of one version of its CRD.
+    /// Builds the schema of a custom resource from the `openAPIV3Schema` of one CRD version.
     #[must_use]
     pub fn from_crd(open_api_v3_schema: &Value) -> Self {
         open_api::custom(open_api_v3_schema)
     }
 
-    /// The schema of an object of which nothing is known: maps are granular, lists atomic.
+    /// Returns the fallback schema for an unknown kind: maps are granular and lists are atomic.
     #[must_use]
     pub fn deduced() -> Self {
         Self {
@@ -60,7 +60,7 @@ impl TypeSchema {
         }
     }
 
-    /// Says whether the resource has a `status` subresource; built-in kinds know it themselves.
+    /// Sets whether the resource has a `status` subresource. Built-in schemas already have this set.
     #[must_use]
     pub fn with_status_subresource(mut self, has: bool) -> Self {
         self.status_subresource = has;
@@ -68,47 +68,45 @@ impl TypeSchema {
     }
 }
 
-/// One place in an object.
+/// The type of one field or list item in a [`TypeSchema`].
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) shape: Shape,
     pub(super) patch: PatchStrategy,
 }
 
-/// How the value at a place is taken apart when it is merged or owned.
+/// The granularity at which a value is merged and owned in server-side apply.
 #[derive(Debug)]
 pub(super) enum Shape {
-    /// A scalar of unknown type, or a map or list that is owned and replaced as a whole.
+    /// A scalar of unknown type, or an atomic map or list, which is owned and replaced as a whole.
     Leaf,
-    /// A scalar.
+    /// A scalar of known type.
     Scalar(Scalar),
-    /// A map or struct whose fields are owned one by one.
+    /// A map or struct whose fields are owned individually.
     Map { fields: BTreeMap<String, Arc<Node>>, rest: Rest },
-    /// A list whose items are told apart by the value of key fields.
+    /// A list whose items are identified by key fields (`x-kubernetes-list-type: map`).
     Keyed { keys: Vec<Key>, item: Arc<Node> },
-    /// A list of scalars without order.
+    /// An unordered list of scalars (`x-kubernetes-list-type: set`).
     Set,
-    /// Decided by the value: maps are granular, anything else is a leaf.
+    /// Deduced from the value: maps are granular, and anything else is a leaf.
     Open,
 }
 
-/// The type of a scalar, as far as ownership tells types apart.
+/// The scalar types that server-side apply distinguishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scalar {
-    /// True or false.
     Boolean,
-    /// A number, whole or not.
+    /// An integer or a floating-point number.
     Numeric,
-    /// A text.
     String,
 }
 
-/// What the fields are that a map does not list.
+/// The handling of fields that a map's schema does not declare (`additionalProperties`).
 #[derive(Debug)]
 pub(super) enum Rest {
-    /// Entries of a map, each of this shape.
+    /// Undeclared fields are map entries of this type.
     Entries(Arc<Node>),
-    /// There are none.
+    /// Undeclared fields are not allowed.
     Closed,
 }
 
@@ -116,18 +114,18 @@ pub(super) enum Rest {
 #[derive(Clone, Debug)]
 pub(super) struct Key {
     pub(super) name: String,
-    /// What stands for a missing one.
+    /// The value to use if an item omits this key field.
     pub(super) default: Option<Value>,
 }
 
-/// How a strategic merge patch treats a place.
+/// The strategic merge patch rules for one field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PatchStrategy {
-    /// Lists: merge items with this key, `Some("")` for a list of scalars.
+    /// For lists: the key by which items are merged. `Some("")` merges a list of scalars.
     pub(super) merge_key: Option<String>,
-    /// Maps (and items of a list): fields that `$retainKeys` does not name are cleared.
+    /// For maps and list items: whether fields not listed in `$retainKeys` are cleared.
     pub(super) retain_keys: bool,
-    /// Maps: replaced as a whole.
+    /// For maps: whether a patch replaces the whole map.
     pub(super) replace: bool,
 }
 
@@ -144,7 +142,7 @@ impl Node {
         OPEN.clone()
     }
 
-    /// The place under the field of a map, `None` when the type has no such field.
+    /// Returns the type of the field `name`, or `None` if this type has no such field.
     pub(super) fn field(&self, name: &str) -> Option<&Arc<Node>> {
         match &self.shape {
             Shape::Map { fields, rest } => fields.get(name).or(match rest {
@@ -156,7 +154,7 @@ impl Node {
         }
     }
 
-    /// The place of an item of a list.
+    /// Returns the type of this list's items.
     pub(super) fn item(&self) -> &Arc<Node> {
         match &self.shape {
             Shape::Keyed { item, .. } => item,
@@ -164,8 +162,8 @@ impl Node {
         }
     }
 
-    /// Whether the field is one of a struct rather than an entry of a map. Entries are owned
-    /// themselves; a struct's field is owned through what is in it.
+    /// Whether `field` is a declared struct field rather than a map entry. A map entry is owned directly; a struct
+    /// field is owned through its contents.
     pub(super) fn names(&self, field: &str) -> bool {
         matches!(&self.shape, Shape::Map { fields, .. } if fields.contains_key(field))
     }

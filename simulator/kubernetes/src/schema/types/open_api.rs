@@ -1,9 +1,7 @@
-//! The type tree of a kind, from its OpenAPI schema.
+//! Builds a [`TypeSchema`] from an OpenAPI schema. For validation, see `structural`.
 //!
-//! Owns: the reading of `x-kubernetes-list-type`, `-list-map-keys`, `-map-type`, `-patch-strategy`,
-//! `-patch-merge-key` and `-preserve-unknown-fields`.
-//! Always holds: every custom resource, and every embedded one, has the metadata of any object.
-//! Deliberately does not know: validation; see `structural`.
+//! Reads `x-kubernetes-list-type`, `-list-map-keys`, `-map-type`, `-patch-strategy`, `-patch-merge-key` and
+//! `-preserve-unknown-fields`. Custom and embedded resources always get the standard object metadata.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -14,7 +12,8 @@ use super::{
     record::{record, reference},
 };
 
-/// Fields that Go always writes, since its times cannot be left out of a struct; schemas do not tell.
+/// Timestamp fields that Go always serializes, because `omitempty` does not apply to structs. The schemas do not say
+/// so.
 const TIMES: [&str; 5] = [
     "eventTime",
     "firstTimestamp",
@@ -23,7 +22,7 @@ const TIMES: [&str; 5] = [
     "deprecatedLastTimestamp",
 ];
 
-/// The type of a custom resource: `openAPIV3Schema` of one version of its CRD.
+/// Builds the type of a custom resource from the `openAPIV3Schema` of one CRD version.
 pub(super) fn custom(schema: &Value) -> TypeSchema {
     let open = preserves_unknown_fields(schema);
     let mut fields = properties(schema, open);
@@ -36,7 +35,7 @@ pub(super) fn custom(schema: &Value) -> TypeSchema {
     }
 }
 
-/// The type of a built-in kind.
+/// Builds the type of a built-in kind from its OpenAPI schema.
 pub(super) fn built_in(schema: &Value) -> TypeSchema {
     TypeSchema {
         root: node(schema, false),
@@ -45,7 +44,7 @@ pub(super) fn built_in(schema: &Value) -> TypeSchema {
     }
 }
 
-/// An object of which nothing has been set, as Go writes it.
+/// Returns the JSON that Go serializes for an object with no fields set.
 fn zero(schema: &Value) -> Value {
     let properties = schema["properties"].as_object().into_iter().flatten();
     let required = |name: &String| {
@@ -73,8 +72,8 @@ fn add_object_fields(fields: &mut BTreeMap<String, Arc<Node>>) {
     fields.extend(common.map(|(name, schema)| (name.clone(), node(schema, false))));
 }
 
-/// `open`: whether an ancestor preserves unknown fields. For ownership it speaks for everything
-/// below it too, unlike for pruning.
+/// Builds the type node for `schema`. `open` is true if an ancestor preserves unknown fields, which applies to all
+/// descendants for field ownership (unlike for pruning).
 fn node(schema: &Value, open: bool) -> Arc<Node> {
     Arc::new(Node { shape: shape(schema, open), patch: patch(schema) })
 }
@@ -82,7 +81,7 @@ fn node(schema: &Value, open: bool) -> Arc<Node> {
 fn shape(schema: &Value, open: bool) -> Shape {
     let open = open || preserves_unknown_fields(schema);
     let of = referred(schema);
-    // A time, an amount, any JSON.
+    // For example a timestamp, a quantity or arbitrary JSON.
     let is_opaque = reference(schema).is_some() && of.get("properties").is_none();
     let is_atomic = |it: &&Value| text(it, "x-kubernetes-map-type") == Some("atomic");
     if is_opaque || [schema, of].iter().any(is_atomic) {
@@ -95,7 +94,7 @@ fn shape(schema: &Value, open: bool) -> Shape {
         Some("integer" | "number") => Shape::Scalar(Scalar::Numeric),
         Some("string") => Shape::Scalar(Scalar::String),
         Some(_) => Shape::Leaf,
-        // Whatever is known of the fields, it need not be an object.
+        // Even if the schema declares properties, the value need not be an object.
         None if preserves_unknown_fields(of) => Shape::Open,
         None if of.get("properties").is_some() => object(of, open),
         None => Shape::Open,
@@ -128,7 +127,7 @@ fn rest(schema: &Value, open: bool) -> Rest {
         Some(entries @ Value::Object(_)) => Rest::Entries(node(entries, open)),
         Some(Value::Bool(true)) => Rest::Entries(Node::open()),
         Some(_) => Rest::Closed,
-        // Not a word about the content means any content.
+        // A schema that declares no properties allows any.
         None if open || schema.get("properties").is_none() => Rest::Entries(Node::open()),
         None => Rest::Closed,
     }
@@ -153,7 +152,7 @@ fn keys(schema: &Value) -> Vec<Key> {
     names.map(|name| Key { name: name.to_owned(), default: default(name) }).collect()
 }
 
-/// Only built-in kinds have strategic merge patches.
+/// Reads the strategic merge patch rules, which only built-in kinds have.
 fn patch(schema: &Value) -> PatchStrategy {
     let strategy = text(schema, "x-kubernetes-patch-strategy").unwrap_or_default();
     let does = |what: &str| strategy.split(',').any(|it| it == what);

@@ -1,8 +1,7 @@
-//! The types of the built-in kinds, as a real server describes them.
+//! The OpenAPI schemas of the built-in kinds, recorded from a real API server.
 //!
-//! Owns: the schemas of its OpenAPI documents (Kubernetes' own, Apache-2.0), which
-//! `simulator/tests/kubernetes/types.rs` records.
-//! Always holds: schemas are named and written as in those documents.
+//! `simulator/tests/kubernetes/types.rs` records them from Kubernetes' OpenAPI documents (Apache-2.0), keeping their
+//! names and format.
 
 use std::{collections::BTreeMap, sync::OnceLock};
 
@@ -12,10 +11,10 @@ use simulator_net::determinism::apart;
 
 const REFERENCE: &str = "#/components/schemas/";
 
-/// Descriptions of kinds and of the types that they use.
+/// The recorded OpenAPI schemas of the built-in kinds and of the types that they use.
 #[derive(Deserialize)]
 pub(crate) struct Record {
-    /// The fields that all objects have.
+    /// The schemas of the fields common to all objects.
     pub(crate) object: Map<String, Value>,
     /// Schemas by name.
     pub(crate) definitions: BTreeMap<String, Value>,
@@ -24,17 +23,18 @@ pub(crate) struct Record {
     pub(crate) kinds: BTreeMap<(String, String), String>,
 }
 
-/// The descriptions of the built-in kinds.
+/// Returns the schemas of the built-in kinds, parsing them on first use.
 pub(crate) fn record() -> &'static Record {
     static SHARED: OnceLock<Record> = OnceLock::new();
     SHARED.get_or_init(|| apart(read))
 }
 
 fn read() -> Record {
-    // What all references begin with, and all objects have, is written once.
+    // To save space, the file omits the `$ref` prefix and stores the common object fields only once.
     let text = include_str!("kubernetes-1.34.json");
     let text = text.replace(r#""$ref":""#, &format!(r#""$ref":"{REFERENCE}"#));
-    let mut record: Record = serde_json::from_str(&text).expect("the file is part of this program");
+    let mut record: Record =
+        serde_json::from_str(&text).expect("the embedded OpenAPI schemas are valid JSON");
     for (name, schema) in &mut record.definitions {
         let kind = &schema["x-kubernetes-group-version-kind"][0];
         let text = |field: &str| kind[field].as_str().unwrap_or_default().to_owned();
@@ -54,7 +54,7 @@ fn read() -> Record {
     record
 }
 
-/// The name of the schema that one refers to.
+/// Returns the name of the schema that `schema` refers to with `$ref`.
 pub(crate) fn reference(schema: &Value) -> Option<&str> {
     let reference = schema.get("$ref").or_else(|| schema.get("allOf")?.get(0)?.get("$ref"))?;
     reference.as_str()?.strip_prefix(REFERENCE)

@@ -1,6 +1,6 @@
-//! Limits on single values: lengths, ranges, patterns, formats, enumerations.
+//! Checks the schema constraints on a single value: length, range, pattern, format and enum.
 //!
-//! Always holds: a string gets at most one complaint about its length and pattern.
+//! A string gets at most one error for its length and pattern combined.
 
 use serde_json::{Number, Value};
 
