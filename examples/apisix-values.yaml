@@ -1,6 +1,6 @@
-# Values for the chart of Apache APISIX, with the cluster `demo` (cluster.yaml) in place of Bitnami's etcd:
+# Values for the Apache APISIX chart that use the cluster `demo` (cluster.yaml) instead of Bitnami's etcd:
 #   helm install apisix apisix/apisix -f apisix-values.yaml
-# APISIX speaks JSON to etcd, for which the Secret has a certificate of its own.
+# APISIX uses etcd's JSON gateway, for which the Secret has a separate certificate.
 etcd:
   enabled: false
   prefix: /apisix
@@ -14,9 +14,9 @@ etcd:
 externalEtcd:
   host:
     - https://demo-client.default.svc:2379
-  user: "" # one with a password, where there are EtcdUsers: see docs/users.md
+  user: "" # if the cluster has EtcdUsers, set a user with a password: see docs/users.md
 apisix:
   ssl:
-    enabled: true # else APISIX does not read the authority
+    enabled: true # otherwise APISIX does not load the CA certificate
     existingCASecret: demo-client-tls
     certCAFilename: ca.crt

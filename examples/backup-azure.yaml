@@ -1,7 +1,7 @@
-# Backups of `demo` in a container of Azure Blob Storage. Each Sunday the latest one is restored and compared, to prove it.
-# What the keys have to be allowed to do: docs/backup-stores.md
+# Backs up `demo` to Azure Blob Storage. Every Sunday, a restore test (drill) verifies the latest backup.
+# Required permissions: docs/backup-stores.md
 #   kubectl create secret generic backup-store --from-literal=AZURE_STORAGE_ACCOUNT=… --from-literal=AZURE_STORAGE_KEY=…
-# On AKS, a ServiceAccount does without that key; see the same page.
+# On AKS, you can use a ServiceAccount instead of the key; see the same page.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:

@@ -1,7 +1,7 @@
-# Backups of `demo` in a bucket of Google Cloud Storage. Each Sunday the latest one is restored and compared, to prove it.
-# What the keys have to be allowed to do: docs/backup-stores.md
+# Backs up `demo` to Google Cloud Storage. Every Sunday, a restore test (drill) verifies the latest backup.
+# Required permissions: docs/backup-stores.md
 #   kubectl create secret generic backup-store --from-file=service-account.json
-# On GKE, a ServiceAccount does without that key; see the same page.
+# On GKE, you can use a ServiceAccount instead of the key; see the same page.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:

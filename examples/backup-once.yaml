@@ -1,4 +1,4 @@
-# One backup of `demo`, at once, where its backups are stored: kubectl create -f backup-once.yaml
+# An on-demand backup of `demo` to its configured store: kubectl create -f backup-once.yaml
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdBackup
 metadata:

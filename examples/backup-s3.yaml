@@ -1,8 +1,8 @@
-# Backups of `demo` in a bucket of Amazon S3, or of anything that speaks its protocol. Each Sunday the latest one is
-# restored and compared, to prove it.
-# What the keys have to be allowed to do: docs/backup-stores.md
+# Backs up `demo` to Amazon S3 or an S3-compatible store. Every Sunday, a restore test (drill) verifies
+# the latest backup.
+# Required permissions: docs/backup-stores.md
 #   kubectl create secret generic backup-store --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
-# On EKS, a ServiceAccount with a role does without keys; see the same page.
+# On EKS, you can use a ServiceAccount with an IAM role instead of keys; see the same page.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:
@@ -18,7 +18,7 @@ spec:
         bucket: my-backups
         prefix: etcd
         region: eu-central-1
-        # endpoint: https://minio.example.org   # where it is not Amazon's
+        # endpoint: https://minio.example.org   # for S3-compatible stores
         credentialsSecretRef: {name: backup-store}
     schedule: "0 */6 * * *"
     drill: "0 3 * * 0"

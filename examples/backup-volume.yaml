@@ -1,5 +1,5 @@
-# Backups of `demo` on a volume, four times a day; each Sunday the latest one is restored and compared, to prove it.
-# A volume lives and dies with its storage: for anything that matters, use a bucket (backup-s3.yaml and the like).
+# Backs up `demo` to a volume four times a day. Every Sunday, a restore test (drill) verifies the latest backup.
+# The backups are lost if the volume's storage fails. For important data, use a bucket (such as in backup-s3.yaml).
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

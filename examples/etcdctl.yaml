@@ -1,4 +1,4 @@
-# etcdctl with the certificate for the cluster `demo`, which has TLS:
+# Runs etcdctl with the client certificate of the TLS cluster `demo`:
 #   kubectl apply -f etcdctl.yaml
 #   kubectl exec etcdctl -- etcdctl endpoint status --cluster -w table
 # An application mounts the Secret in the same way.

@@ -1,6 +1,6 @@
-# A DataStore for Kamaji (https://kamaji.clastix.io), which runs control planes of Kubernetes: kubectl apply -n kamaji-system
-# Kamaji signs a certificate for each control plane, so it needs an authority whose key it may read, and which the members
-# trust. Needs cert-manager.
+# A DataStore for Kamaji (https://kamaji.clastix.io), which hosts Kubernetes control planes: kubectl apply -n kamaji-system
+# Kamaji signs a certificate for each control plane, so it needs the private key of a CA that the members
+# trust. Requires cert-manager.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -30,7 +30,7 @@ metadata:
 spec:
   ca: {secretName: kamaji-etcd-ca}
 ---
-# Kamaji makes etcd's users and roles with it.
+# Kamaji uses this certificate to create etcd users and roles.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -56,7 +56,7 @@ spec:
     trustIssuerForClients: true
   storage: {size: 20Gi}
 ---
-# Switches etcd's authentication on, which keeps the control planes apart.
+# Enables etcd authentication, which isolates the control planes from each other.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdUser
 metadata:

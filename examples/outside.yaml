@@ -1,5 +1,5 @@
-# A cluster that clients outside of Kubernetes reach, at the name that you give to the load balancer's address.
-# Take the Secret `demo-client-tls` to them. Ports of the members stay closed to the outside.
+# A cluster for clients outside Kubernetes, which connect to a DNS name that you point at the load balancer.
+# Copy the Secret `demo-client-tls` to the clients. Only the client port is exposed.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:

@@ -1,5 +1,5 @@
-# A new cluster that begins with the latest backup of `demo` in the namespace `default`, which need not exist any more.
-# Take `bootstrap` out of Git once the cluster runs: whoever creates it anew would begin with the old backup again.
+# Bootstraps a new cluster from the latest backup of `demo` in the namespace `default`. `demo` need not exist any more.
+# Remove `bootstrap` from Git once the cluster is running. Otherwise, recreating the cluster restores the old backup again.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:

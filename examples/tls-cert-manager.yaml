@@ -1,4 +1,4 @@
-# Certificates of members from cert-manager. With an issuer of your own, the EtcdCluster alone is enough.
+# Member certificates issued by cert-manager. If you already have an issuer, you need only the EtcdCluster.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

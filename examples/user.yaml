@@ -1,5 +1,5 @@
-# An application with a certificate and keys of its own, in the cluster `demo`. The Secret `billing-etcd` has the certificate.
-# The first EtcdUser switches etcd's authentication on; see docs/users.md before.
+# An application user with its own certificate and key prefix in the cluster `demo`. The certificate is in the Secret `billing-etcd`.
+# The first EtcdUser enables etcd authentication; read docs/users.md first.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdUser
 metadata:

@@ -1,4 +1,4 @@
-# Five members over three zones, each on a node of its own: the cluster survives the loss of a zone, or of any two nodes.
+# Five members across three zones, one per node. The cluster survives the loss of a zone or of any two nodes.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:
@@ -9,7 +9,7 @@ spec:
   tls: {}
   storage:
     size: 20Gi
-    storageClassName: fast # SSDs, with a volume in the zone of its pod (volumeBindingMode: WaitForFirstConsumer)
+    storageClassName: fast # SSDs, provisioned in the pod's zone (volumeBindingMode: WaitForFirstConsumer)
   resources:
     requests: {cpu: "1", memory: 4Gi}
     limits: {memory: 4Gi}

@@ -1,5 +1,5 @@
-# The operator's static binary and nothing else: no shell, no libc, no base image to pull or patch.
-# `kind-config/static` builds the binary, `kind-config/image` this; `kind-config/archive` makes the same without Docker.
+# Contains only the static operator binary: no shell, no libc, and no base image to pull or patch.
+# `kind-config/static` builds the binary and `kind-config/image` this image. `kind-config/archive` builds it without Docker.
 FROM scratch
 COPY operator /operator
 USER 65532:65532

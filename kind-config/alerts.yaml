@@ -1,9 +1,9 @@
-# What Prometheus reads, and alerts on clusters and on the operator, where the Prometheus operator is installed:
+# PodMonitors and alerts for etcd clusters and the operator. Requires the Prometheus operator:
 #   kubectl apply -f kind-config/alerts.yaml -f kind-config/etcd-alerts.yaml
-# kube-prometheus-stack looks only at what has the label of its Helm release, here `monitoring`, unless its values say
-# otherwise; nothing tells that it looks at none of this:
+# By default, kube-prometheus-stack selects only objects labelled with its Helm release name, here `monitoring`, and
+# silently ignores the rest:
 #   kubectl label -f kind-config/alerts.yaml -f kind-config/etcd-alerts.yaml release=monitoring
-# A cluster that the operator cannot see has no quorum margin; EtcdReconcileStalled covers that.
+# A cluster that the operator cannot observe has no quorum margin metric; EtcdReconcileStalled covers that case.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -14,9 +14,9 @@ spec:
     matchLabels: {app.kubernetes.io/name: etcd-operator}
   podMetricsEndpoints:
     - port: http
-      honorLabels: true # namespace is that of the etcd cluster, not of the operator
+      honorLabels: true # keeps the etcd cluster's namespace label instead of the operator's
 ---
-# The members themselves. Alerts and dashboard know them by this job, and by the labels namespace, cluster and pod.
+# Scrapes the etcd members. The alerts and dashboard select them by this job and the labels namespace, cluster and pod.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -48,7 +48,7 @@ spec:
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-leader-quorum-lost-context-deadline-exceeded
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has lost its quorum'
-            description: 'kubectl -n {{ $labels.namespace }} describe etcdcluster {{ $labels.cluster }} says what is lost and what can be done.'
+            description: 'Run kubectl -n {{ $labels.namespace }} describe etcdcluster {{ $labels.cluster }} to see what is lost and how to recover.'
         - alert: EtcdNoFaultTolerance
           expr: etcd_operator_cluster_quorum_margin == 0 and on (namespace, cluster) etcd_operator_cluster_members_wanted >= 3
           for: 5m
@@ -68,14 +68,14 @@ spec:
           labels: {severity: warning}
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-cluster-stays-in-creating-scaling-or-upgrading
-            summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has been {{ $labels.phase }} for half an hour'
+            summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has been {{ $labels.phase }} for 30 minutes'
         - alert: EtcdClusterPaused
           expr: etcd_operator_cluster_waiting{reason="Paused"} == 1
           for: 6h
           labels: {severity: warning}
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#keep-the-operator-away-while-you-look
-            summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has been paused for 6 hours: nothing is repaired or renewed'
+            summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has been paused for 6 hours: the operator is not repairing members or renewing certificates'
         - alert: EtcdDatabaseAlmostFull
           expr: etcd_operator_cluster_quota_used_ratio > 0.9
           for: 15m
@@ -83,7 +83,7 @@ spec:
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#database-space-exceeded
             summary: 'a database of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has reached 90 % of its quota'
-            description: 'At 100 % etcd takes no writes. Raise spec.storage.size, or spec.options.quotaBackendBytes where that is set.'
+            description: 'At 100 % etcd rejects writes. Increase spec.storage.size, or spec.options.quotaBackendBytes if it is set.'
         - alert: EtcdNotBackedUp
           expr: etcd_operator_cluster_backed_up == 0
           for: 15m
@@ -91,30 +91,30 @@ spec:
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-recent-backup
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has no recent backup'
-            description: 'The condition BackedUp of the EtcdCluster has the reason.'
+            description: 'See the BackedUp condition of the EtcdCluster for the reason.'
         - alert: EtcdWritesNotStored
           expr: etcd_operator_cluster_writes_stored == 0
           for: 5m
           labels: {severity: warning}
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-recent-backup
-            summary: 'what is written to etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} is not stored'
-            description: 'spec.backup.continuous asks for it. `kubectl logs` of the pod whose name ends with -follow has the reason.'
+            summary: 'continuous backup of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} is not archiving writes'
+            description: 'spec.backup.continuous is set. For the reason, run `kubectl logs` on the log archiver pod, whose name ends with -follow.'
         - alert: EtcdCertificateEnds
           expr: etcd_operator_cluster_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
           labels: {severity: critical}
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#certificate-has-expired-x509-bad-certificate
-            summary: 'the certificate of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} ends within 14 days'
-            description: 'The condition CertificatesValid of the EtcdCluster has the reason.'
+            summary: 'the certificate of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} expires within 14 days'
+            description: 'See the CertificatesValid condition of the EtcdCluster for the reason.'
         - alert: EtcdCertificateRefused
           expr: etcd_operator_cluster_certificates_valid == 0
           for: 15m
           labels: {severity: warning}
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#certificate-has-expired-x509-bad-certificate
-            summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} cannot use the certificate that it is to have'
-            description: 'The condition CertificatesValid of the EtcdCluster has the reason.'
+            summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} cannot use its configured certificate'
+            description: 'See the CertificatesValid condition of the EtcdCluster for the reason.'
         - alert: EtcdDefinitionOutdated
           expr: min by (crd) (etcd_operator_crd_up_to_date) == 0
           for: 1m
@@ -122,11 +122,11 @@ spec:
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-operator-does-nothing
             summary: 'CustomResourceDefinition {{ $labels.crd }} is missing, or older than the etcd operator'
-            description: 'An older one drops fields such as spec.tls and spec.backup from every object that is written. The log of the operator says how to install it.'
+            description: 'With an outdated CRD, Kubernetes drops fields such as spec.tls and spec.backup from every object that is written. See the operator log for how to install the current CRD.'
         - alert: EtcdOperatorNoLeader
           expr: absent(etcd_operator_leading == 1)
           for: 1m
           labels: {severity: critical}
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-operator-does-nothing
-            summary: 'no etcd operator is the leader'
+            summary: 'no etcd operator replica is the leader'

@@ -1,6 +1,6 @@
-# What the host of a Kind cluster offers to `scenarios run --world kube --commands FILE`: faults
-# that a user of the cluster cannot inject. Each value is a line for sh; the names and variables are
-# in scenarios/README.md. Nodes are containers here, so their host needs docker and nothing else.
+# Fault injection commands for `scenarios run --world kube --commands FILE` on Kind. They run on the host and inject
+# faults that the Kubernetes API cannot. Each value is an sh command line; the keys and variables are documented
+# in scenarios/README.md. Kind nodes are containers, so the host needs only docker.
 
 kill: docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGKILL "$CONTAINER_ID"
 pause: docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGSTOP "$CONTAINER_ID"

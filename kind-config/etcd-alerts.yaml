@@ -1,9 +1,9 @@
-# Alerts on what etcd's members say of themselves: slow disks, slow peers, changes of the leader, failed requests.
+# Alerts on etcd's own metrics: slow disks, slow peers, leader changes and failed requests.
 #   kubectl apply -f kind-config/alerts.yaml -f kind-config/etcd-alerts.yaml
 # These are etcd's own rules, from https://github.com/etcd-io/etcd/tree/c34dc7ee0048/contrib/mixin, Copyright The etcd
-# Authors, Apache-2.0. Changed: they select the members that the PodMonitor `etcd-members` of alerts.yaml finds, name a
-# cluster by its namespace and a member by its pod, and say what to do here. etcdGRPCRequestsSlow goes by the time in which
-# requests are applied: etcd measures whole requests only with `metrics: extensive`, which costs memory.
+# Authors, Apache-2.0. Changes: they select the members scraped by the PodMonitor `etcd-members` in alerts.yaml, identify a
+# cluster by namespace and a member by pod, and give remedies for this operator. etcdGRPCRequestsSlow uses the apply
+# duration, because etcd measures whole requests only with `metrics: extensive`, which uses more memory.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -56,7 +56,7 @@ spec:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-leader-changes-again-and-again
             summary: 'etcd cluster has high number of leader changes.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: {{ $value }} leader changes within the last 15 minutes. Frequent elections may be a sign of insufficient resources, high network latency, or disruptions by other components and should be investigated.'
-        # "Authenticate" fails where authentication is off, and by that the operator finds out.
+        # Excludes "Authenticate": the operator calls it to probe whether authentication is enabled, and it fails if not.
         - alert: etcdHighNumberOfFailedGRPCRequests
           expr: |-
             100 * sum(rate(grpc_server_handled_total{job="etcd-members", grpc_method!="Authenticate", grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m])) without (grpc_type, grpc_code)
@@ -90,7 +90,7 @@ spec:
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
             summary: 'etcd requests are slow.'
-            description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: 99th percentile of the time that {{ $labels.op }} requests take on {{ $labels.pod }} once they are committed is {{ $value }}s.'
+            description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: 99th percentile apply duration of {{ $labels.op }} requests on {{ $labels.pod }} is {{ $value }}s.'
         - alert: etcdMemberCommunicationSlow
           expr: |-
             histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket{job="etcd-members"}[5m]))
@@ -148,7 +148,7 @@ spec:
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#database-space-exceeded
             summary: 'etcd cluster database is running full.'
-            description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: the database of {{ $labels.pod }} is at {{ $value | humanize }} % of its quota, and etcd takes no writes when it is full. Raise spec.storage.size, or delete keys and compact the history.'
+            description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: the database of {{ $labels.pod }} is at {{ $value | humanize }} % of its quota, and etcd rejects writes when it is full. Increase spec.storage.size, or delete keys and compact the history.'
         - alert: etcdExcessiveDatabaseGrowth
           expr: |-
             predict_linear(etcd_mvcc_db_total_size_in_bytes{job="etcd-members"}[4h], 4*60*60) > etcd_server_quota_backend_bytes{job="etcd-members"}
@@ -166,4 +166,4 @@ spec:
           annotations:
             runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#database-space-exceeded
             summary: 'etcd database size in use is less than 50% of the actual allocated storage.'
-            description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: database size in use on {{ $labels.pod }} is {{ $value | humanizePercentage }} of the actual allocated disk space, which the operator gives back by defragmentation unless spec.defragmentation is Disabled.'
+            description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: database size in use on {{ $labels.pod }} is {{ $value | humanizePercentage }} of the actual allocated disk space, and the operator reclaims the rest by defragmenting unless spec.defragmentation is Disabled.'

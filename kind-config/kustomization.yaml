@@ -1,9 +1,9 @@
-# The operator for all namespaces, in a namespace that is there:
+# Installs the operator for all namespaces. Its own namespace must already exist:
 #   kubectl apply --server-side -k kind-config/namespace     # only the first time
 #   kubectl apply --server-side -k kind-config
-# To remove it, and keep every etcd cluster: kubectl delete -k kind-config
-# Neither the namespace nor the CustomResourceDefinitions, which the operator installs by itself, are in here: Kubernetes
-# deletes etcd clusters with them.
+# To uninstall and keep all etcd clusters: kubectl delete -k kind-config
+# The namespace and the CRDs are omitted, because deleting them also deletes etcd clusters. The operator installs
+# the CRDs itself.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# A cluster of one member: scale it with
+# A single-member cluster. Scale it with:
 #   kubectl scale etcdcluster demo --replicas 3
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdCluster

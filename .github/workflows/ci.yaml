@@ -18,14 +18,14 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: Swatinem/rust-cache@v2
-      - name: Get a real etcd
+      - name: Install etcd
         run: |
           url=https://github.com/etcd-io/etcd/releases/download/v${{ matrix.etcd }}
           curl -fsSL "$url/etcd-v${{ matrix.etcd }}-linux-amd64.tar.gz" | tar xz --strip-components=1 -C "$RUNNER_TEMP"
           echo "ETCD_BIN=$RUNNER_TEMP/etcd" >> "$GITHUB_ENV"
       - uses: taiki-e/install-action@v2
         with: {tool: cargo-deny}
-      - name: Get promtool, for the tests of alerts
+      - name: Install promtool for the alert tests
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends prometheus
       - run: .ci/run
 
@@ -93,7 +93,7 @@ jobs:
           kubectl scale etcdcluster demo --replicas 3
           kubectl wait etcdcluster/demo --for=jsonpath='{.status.readyReplicas}'=3 --timeout=180s
           kubectl delete etcdcluster demo
-      - name: The same from the chart
+      - name: Install with the Helm chart and create a cluster
         run: |
           kubectl delete -k kind-config
           helm install etcd-operator kind-config/chart -n etcd-operator-system --create-namespace --skip-crds --wait

@@ -1,7 +1,7 @@
-# A tag such as v0.1.0 makes a release: the files of kind-config/release, with an SBOM, a signature and provenance; and in a
-# registry the image, for amd64 and arm64, and the chart, both signed. Nobody needs a key: signatures name this workflow.
-# Image and chart go to ghcr.io, beside the repository. Where the repository variable IMAGE_REPOSITORY names another place, such
-# as registry.example.org/etcd-operator, REGISTRY_USER pushes there with REGISTRY_PASSWORD (secrets).
+# A tag such as v0.1.0 publishes a release: the files from kind-config/release, with an SBOM, a signature and provenance.
+# It also pushes and signs the image (amd64 and arm64) and the chart. Signing is keyless, with this workflow as the identity.
+# The image and chart go to ghcr.io, under the repository's owner. To use another registry, set the repository variable
+# IMAGE_REPOSITORY (such as registry.example.org/etcd-operator) and the secrets REGISTRY_USER and REGISTRY_PASSWORD.
 name: Release
 on:
   push: {tags: ["v*"]}
@@ -25,11 +25,11 @@ jobs:
       - uses: actions/checkout@v4
       - uses: sigstore/cosign-installer@v4
       - uses: anchore/sbom-action/download-syft@v0
-      - name: Get a compiler for arm64
+      - name: Install the arm64 cross compiler
         run: |
           rustup target add aarch64-unknown-linux-gnu
           sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu
-      - name: Make the files
+      - name: Build the release files
         run: |
           version=${GITHUB_REF_NAME#v}
           IMAGE_REPOSITORY=${IMAGE_REPOSITORY,,} kind-config/release "$version" release
@@ -38,7 +38,7 @@ jobs:
             -o "spdx-json=etcd-operator-$version.spdx.json"
           sha256sum "etcd-operator-$version.spdx.json" >>SHA256SUMS
           cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
-      - name: Push image and chart, and sign them
+      - name: Push and sign the image and chart
         id: push
         env:
           REGISTRY_USER: ${{ vars.IMAGE_REPOSITORY && secrets.REGISTRY_USER || github.actor }}
@@ -58,10 +58,10 @@ jobs:
           cosign sign --yes "$charts/etcd-operator@$chart"
           echo "image=$image" >>"$GITHUB_OUTPUT"
           echo "digest=$(cat digest)" >>"$GITHUB_OUTPUT"
-      - name: Say where the files come from
+      - name: Attest the provenance of the files
         uses: actions/attest-build-provenance@v2
         with: {subject-checksums: release/SHA256SUMS}
-      - name: Say where the image comes from
+      - name: Attest the provenance of the image
         uses: actions/attest-build-provenance@v2
         with:
           subject-name: ${{ steps.push.outputs.image }}

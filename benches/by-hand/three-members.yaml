@@ -1,5 +1,5 @@
-# Three members without an operator, their addresses written down beforehand: what the creation of a
-# cluster is compared with.
+# A statically bootstrapped three-member cluster without an operator. This is the baseline for
+# cluster creation time.
 apiVersion: v1
 kind: Service
 metadata: {name: static}

@@ -5,5 +5,5 @@ home: https://github.com/etcd-operator/etcd-operator-rs
 sources: [https://github.com/etcd-operator/etcd-operator-rs]
 type: application
 version: 0.1.0
-appVersion: dev # a release has its version here
+appVersion: dev # set to the version by kind-config/release
 kubeVersion: ">=1.29.0-0"

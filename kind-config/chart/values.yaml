@@ -1,9 +1,9 @@
 image:
   repository: etcd-operator
-  tag: "" # the chart's appVersion
+  tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
 
-# Names of Secrets for the image's registry: [{name: my-registry}]
+# Image pull Secrets: [{name: my-registry}]
 imagePullSecrets: []
 
 # Usually set by a parent chart. Neither applies to the etcd image, which each EtcdCluster names in spec.image.
@@ -11,46 +11,46 @@ global:
   imageRegistry: "" # replaces the registry of image.repository
   imagePullSecrets: [] # added to imagePullSecrets: [my-registry] or [{name: my-registry}]
 
-# One acts, the others stand by.
+# One replica is elected leader; the others are on standby.
 replicas: 2
 
-# Look after clusters in the release's namespace only, with rights in it only.
+# Manage clusters only in the release namespace, with permissions only there.
 namespaced: false
 
-# Look after clusters in these namespaces only, with rights in them only.
+# Manage clusters only in these namespaces, with permissions only there.
 watchNamespaces: []
 
-# DNS domain of the Kubernetes cluster; found out when left empty.
+# DNS domain of the Kubernetes cluster. Detected automatically if empty.
 clusterDomain: ""
 
 # text or json
 logFormat: text
 
-# Where metrics and probes are served, on IPv4 and IPv6. On nodes whose kernel has no IPv6: 0.0.0.0:8080
+# Listen address for metrics and probes, on IPv4 and IPv6. If the nodes' kernel has no IPv6, use 0.0.0.0:8080.
 httpAddress: "[::]:8080"
 
-# More environment variables: [{name: RUST_LOG, value: debug}]
+# Extra environment variables: [{name: RUST_LOG, value: debug}]
 env: []
 
 resources:
   requests: {cpu: 10m, memory: 32Mi}
   limits: {memory: 128Mi}
 
-# What Prometheus and Grafana find. The first two need the Prometheus operator. kube-prometheus-stack looks only at what
-# has the label of its own release: labels: {release: monitoring}
+# Prometheus and Grafana integration. podMonitors and alerts require the Prometheus operator. kube-prometheus-stack selects
+# only objects that have its release label: labels: {release: monitoring}
 monitoring:
-  podMonitors: false # of the operator, and of the members of all clusters
+  podMonitors: false # for the operator and for the members of all clusters
   alerts: false
   dashboard: false # a ConfigMap with the label grafana_dashboard
-  namespace: "" # that of the release
+  namespace: "" # defaults to the release namespace
   labels: {}
 
-# Name of all objects in place of etcd-operator.
+# Replaces etcd-operator in the names of all objects.
 fullnameOverride: ""
 
 serviceAccount:
   create: true
-  name: "" # as the other objects
+  name: "" # defaults to the name of the other objects
   annotations: {}
 
 podLabels: {}
@@ -60,13 +60,13 @@ podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
 
-# Where the pods run, and who gives way to whom.
+# Pod scheduling and priority.
 nodeSelector: {kubernetes.io/os: linux}
 tolerations: []
 priorityClassName: ""
 topologySpreadConstraints: []
 affinity:
-  podAntiAffinity: # the loss of one node should not take both
+  podAntiAffinity: # so that one node failure does not stop both replicas
     preferredDuringSchedulingIgnoredDuringExecution:
       - weight: 100
         podAffinityTerm:
@@ -74,7 +74,7 @@ affinity:
           labelSelector:
             matchLabels: {app.kubernetes.io/name: etcd-operator}
 
-# Of the pod and of its container. OpenShift assigns users itself: podSecurityContext: {runAsUser: null, runAsGroup: null}
+# Pod and container security contexts. OpenShift assigns user IDs, so there set podSecurityContext: {runAsUser: null, runAsGroup: null}
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

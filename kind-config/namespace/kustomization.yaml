@@ -1,4 +1,4 @@
-# The namespace alone. Whoever deletes it deletes every etcd cluster in it, with its volumes.
+# Only the namespace. Deleting it deletes every etcd cluster in it, including the volumes.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# The operator's namespace. It is in nothing that is deleted to remove the operator, since Kubernetes deletes every etcd
-# cluster in it. Argo CD and Flux leave it for the same reason.
+# The operator's namespace. It is kept out of the manifests that uninstall the operator, because deleting it deletes every
+# etcd cluster in it. The annotations stop Argo CD and Flux from pruning it for the same reason.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,8 +1,8 @@
-# An operator that works in its own namespace only, with no right beyond it. An administrator
-# installs the CRD and makes the namespace (kind-config/namespace); then:
+# An operator that watches only its own namespace and has no permissions outside it. An administrator
+# installs the CRDs and creates the namespace (kind-config/namespace); then:
 #   kubectl apply --server-side -k kind-config/namespaced
 # To remove it and keep all etcd clusters: kubectl delete -k kind-config/namespaced
-# For another namespace, change it here.
+# To use another namespace, change `namespace` below.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: etcd-operator-system

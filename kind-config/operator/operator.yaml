@@ -1,4 +1,4 @@
-# The operator in its own namespace: service account, roles, deployment, and how it is watched.
+# The operator's ServiceAccount, RBAC roles, Deployment, PodDisruptionBudget and metrics Service.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -14,7 +14,7 @@ metadata:
 rules:
   - apiGroups: [etcd.etcd.io]
     resources: [etcdclusters]
-    verbs: [get, list, watch, create, delete] # clusters in which backups are proven
+    verbs: [get, list, watch, create, delete] # create and delete: temporary clusters for restore tests
   - apiGroups: [etcd.etcd.io]
     resources: [etcdclusters/status]
     verbs: [patch]
@@ -23,12 +23,12 @@ rules:
     verbs: [update]
   - apiGroups: [etcd.etcd.io]
     resources: [etcdbackups]
-    verbs: [get, list, watch, create, patch, delete] # deleted with what they stand for
+    verbs: [get, list, watch, create, patch, delete] # deleted together with the stored backup
   - apiGroups: [etcd.etcd.io]
     resources: [etcdbackups/status]
     verbs: [patch]
   - apiGroups: [etcd.etcd.io]
-    resources: [etcdbackups/finalizers] # to own their pods
+    resources: [etcdbackups/finalizers] # to own backup pods
     verbs: [update]
   - apiGroups: [etcd.etcd.io]
     resources: [etcdusers]
@@ -46,10 +46,10 @@ rules:
     resources: [configmaps]
     verbs: [get, list, watch, create, patch]
   - apiGroups: [""]
-    resources: [secrets] # certificates: the clusters' own, and those that users name; never listed
+    resources: [secrets] # generated and user-provided certificates; Secrets are never listed
     verbs: [get, create, patch]
   - apiGroups: [cert-manager.io]
-    resources: [certificates] # where spec.tls.issuerRef asks for one
+    resources: [certificates] # used when spec.tls.issuerRef is set
     verbs: [get, create, patch]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
@@ -62,19 +62,19 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, create, patch, delete] # created for backups and to seed volumes; of members only as a dry run: what Kubernetes refuses is told
+    verbs: [get, list, watch, create, patch, delete] # create: backup and volume-seeding pods, and dry runs of member pods to report rejections
   - apiGroups: [""]
-    resources: [pods/eviction] # a restart asks the disruption budget, as a drain does
+    resources: [pods/eviction] # restarts use eviction to respect the PodDisruptionBudget, like a drain
     verbs: [create]
   - apiGroups: [""]
-    resources: [persistentvolumes] # whose machine is gone; a recovery keeps those of the others
+    resources: [persistentvolumes] # to find volumes whose node is gone, and to retain the other members' volumes in a recovery
     verbs: [get, patch]
   - apiGroups: [""]
-    resources: [nodes] # whether a volume's machine is there, and open to new pods
+    resources: [nodes] # to check that a volume's node exists and is schedulable
     verbs: [get, list]
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
-    verbs: [create] # a name cannot be given for a create
+    verbs: [create] # create cannot be restricted by resourceNames
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [etcdclusters.etcd.etcd.io, etcdbackups.etcd.etcd.io, etcdusers.etcd.etcd.io]
@@ -97,7 +97,7 @@ subjects:
     name: etcd-operator
     namespace: etcd-operator-system
 ---
-# One operator acts, the other stands by: it holds nothing and asks for nothing but the lease.
+# Leader election. The standby replica keeps no state and accesses only the Lease.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -107,7 +107,7 @@ metadata:
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [create] # a name cannot be given for a create
+    verbs: [create] # create cannot be restricted by resourceNames
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [etcd-operator]
@@ -153,7 +153,7 @@ spec:
       terminationGracePeriodSeconds: 15
       nodeSelector: {kubernetes.io/os: linux}
       affinity:
-        podAntiAffinity: # the loss of one node should not take both
+        podAntiAffinity: # so that one node failure does not stop both replicas
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
@@ -165,10 +165,10 @@ spec:
         - name: operator
           image: etcd-operator:dev
           imagePullPolicy: IfNotPresent
-          command: [/operator] # also for images without an entry point
+          command: [/operator] # supports images without an entrypoint
           args: [run]
           env:
-            - name: POD_NAME # who it is in the lease
+            - name: POD_NAME # holder identity for leader election
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: LEASE_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
@@ -179,7 +179,7 @@ spec:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1
             failureThreshold: 60
-          livenessProbe: # the process alone: a restart does not mend an API server
+          livenessProbe: # checks only the process: a restart cannot fix an API server outage
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
@@ -199,7 +199,7 @@ metadata:
   labels: {app.kubernetes.io/name: etcd-operator}
 spec:
   maxUnavailable: 1
-  # Neither replica is ready while the API server is away, or a definition is missing: that is to hold up no drain.
+  # Neither replica is ready while the API server is unreachable or a CRD is missing. That must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app.kubernetes.io/name: etcd-operator}

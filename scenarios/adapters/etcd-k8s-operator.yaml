@@ -14,7 +14,7 @@ change:
 read:
   wanted: object.spec.size
   version: object.spec.version
-  # A new cluster gets no count until it is scaled: `Running` stands for all, or no story would get past its first step.
+  # A new cluster has no readyReplicas until it is scaled. Treat `Running` as all ready, or no scenario would pass its first step.
   ready: 'has(object.status.readyReplicas) ? object.status.readyReplicas : object.status.phase == "Running" ? object.spec.size : 0'
   available: object.status.phase == "Running"
 pods: pod.metadata.labels["app.kubernetes.io/instance"] == name

@@ -1,4 +1,4 @@
-# This project's operator as any other is seen. `operator run` installs its CRDs by itself.
+# Tests this project's operator as a black box, like any other. `operator run` installs its own CRDs.
 operator: etcd-operator-rs
 cluster: {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdCluster}
 create:
@@ -7,7 +7,7 @@ create:
     version: ${version}
     image: ${image}
     storage: {size: 1Gi, retentionPolicy: "${retention}"}
-    options: {quotaBackendBytes: 2147483648}   # etcd's default, which the others have
+    options: {quotaBackendBytes: 2147483648}   # etcd's default, which the other operators use
 change:
   size: {spec: {size: "${size}"}}
   version: {spec: {version: "${version}"}}

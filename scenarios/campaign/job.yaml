@@ -1,11 +1,11 @@
-# A campaign in four shards, and a second Job that merges their results into one report. The image is that of the
-# Dockerfile beside this file.
+# A campaign in four shards, and a second Job that merges their results into one report. Build the image from the
+# Dockerfile in this directory.
 #
 #   kubectl apply -f scenarios/campaign/job.yaml
 #   kubectl wait job/campaign-merge --for=jsonpath='{.status.ready}'=1 --timeout=10m
 #   kubectl logs -f job/campaign-merge
 #
-# The Job `campaign-merge` carries the verdict. Its log has the report, and the smallest scenario of each cause. The
+# The Job `campaign-merge` reports pass or fail. Its log has the report and the smallest scenario for each cause. The
 # volume keeps each shard's results and, in `merged`, the JSON, Markdown, JUnit and HTML reports. To copy them, start a
 # pod that mounts it:
 #
@@ -30,9 +30,9 @@ metadata:
 data:
   SEED: "1"
   SEEDS: "20000"
-  # A shard starts no seed after this time.
+  # A shard starts no new seeds after this duration.
   FOR: 1h
-  # The same as `completions` of the Job `campaign`.
+  # Must equal `completions` of the Job `campaign`.
   SHARDS: "4"
   # After this many seconds the merge reports the shards that have not ended as missing or incomplete.
   WAIT_SECONDS: "7200"
@@ -57,7 +57,7 @@ spec:
   completionMode: Indexed
   completions: 4
   parallelism: 4
-  # A shard that crashes would crash again. Only one that was evicted starts over.
+  # A shard that crashes would crash again, so only evicted shards are retried.
   backoffLimitPerIndex: 0
   podFailurePolicy:
     rules:
@@ -87,7 +87,7 @@ spec:
             - configMapRef: { name: campaign }
           workingDir: /results
           command: [/bin/sh, -c]
-          # The merge judges the result, so a shard that has found failures still completes.
+          # The merge Job decides pass or fail, so a shard that finds failures still completes.
           args:
             - |
               shard=$((JOB_COMPLETION_INDEX + 1))
@@ -97,7 +97,7 @@ spec:
               code=$?
               mkdir -p "shards/$shard" && echo "$code" >"shards/$shard/exit-code"
           resources:
-            # Four shards and the merge fit on a node with 4 CPUs, beside its system pods.
+            # Four shards and the merge fit on a node with 4 CPUs, alongside its system pods.
             requests: { cpu: 750m, memory: 512Mi }
             limits: { memory: 2Gi }
           securityContext:
@@ -166,7 +166,7 @@ spec:
               done
               exit $code
           resources:
-            # It sleeps while the shards run, and must not take a core from them.
+            # The merge sleeps while the shards run, and must not reserve a core that they need.
             requests: { cpu: 100m, memory: 512Mi }
             limits: { memory: 2Gi }
           securityContext:

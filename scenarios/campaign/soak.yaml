@@ -1,11 +1,11 @@
-# A soak of 90 simulated days in one pod, which needs no rights. The image is that of the Dockerfile beside this file.
+# A soak test of 90 simulated days in one pod, which needs no permissions. Build the image from the Dockerfile in this directory.
 #
 #   kubectl apply -f scenarios/campaign/soak.yaml
 #   kubectl logs -f -l job-name=soak --tail=-1
 #
-# After a drain the next pod goes on with the time that is left. A failure ends the Job: the log has the line that
-# lives it again, and the volume the episode with its page (`kubectl cp` it from any pod that mounts the claim). Its
-# metrics end with it, so alert on `kube_job_failed`. Delete the claim too before the next soak.
+# After a drain, the next pod resumes with the remaining time. A failure ends the Job. The log then has the command that
+# reproduces it, and the volume has the episode and its HTML report (`kubectl cp` them from any pod that mounts the PVC).
+# Metrics stop when the Job ends, so alert on `kube_job_failed`. Delete the PVC as well before the next soak.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -20,14 +20,14 @@ kind: Job
 metadata:
   name: soak
 spec:
-  # What is no disruption is a finding, also to run out of memory.
+  # Any pod failure other than a disruption fails the soak, including running out of memory.
   backoffLimit: 0
   podFailurePolicy:
     rules:
       - action: Ignore
         onPodConditions: [{ type: DisruptionTarget, status: "True" }]
       - action: Ignore
-        onExitCodes: { operator: In, values: [143] } # SIGTERM, and nothing found
+        onExitCodes: { operator: In, values: [143] } # SIGTERM, with no failure found
   template:
     metadata:
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "9090" }

@@ -1,8 +1,8 @@
 name: Merge scenarios
-description: Joins the results that the shards of the `scenarios` action uploaded into one report (`scenarios merge`).
+description: Merges the results uploaded by the shards of the `scenarios` action into one report (`scenarios merge`).
 inputs:
   program:
-    description: The program `scenarios`, the same build that ran the shards.
+    description: Path of the `scenarios` binary. Must be the same build that ran the shards.
     default: scenarios
   shards:
     description: The `artifact` input of the shards.
@@ -11,10 +11,10 @@ inputs:
     description: Whether to fail unless the shards together reached every planner rule, action and waiting reason.
     default: "false"
   out:
-    description: Folder for the reports and the smallest scenario of each cause.
+    description: Output directory for the reports and the smallest failing scenario for each cause.
     default: merged
   artifact:
-    description: Name under which that folder is uploaded.
+    description: Name of the artifact that the output directory is uploaded as.
     default: merged
 runs:
   using: composite

@@ -1,32 +1,32 @@
 name: Scenarios
-description: Holds a commit to the scenarios, to what was found before, and to new stories (`scenarios ci`).
+description: Runs the scenarios, then saved failures, then fuzzing (`scenarios ci`).
 inputs:
   program:
-    description: The program `scenarios`, built from the commit that is to be judged.
+    description: Path of the `scenarios` binary, built from the commit under test.
     default: scenarios
   scenarios:
-    description: Names or paths, with blanks between. All that come with the program when left out.
+    description: Space-separated scenario names or paths. Defaults to all built-in scenarios.
     default: ""
   shard:
-    description: The share of this job, such as 1/4.
+    description: The shard that this job runs, such as 1/4.
     default: 1/1
   for:
-    description: Time for new stories.
+    description: Time to spend fuzzing.
     default: 5m
   seed:
-    description: The first seed of the new stories.
+    description: The first seed for fuzzing.
     default: ${{ github.run_number }}00000
   generator:
-    description: How seeds become scenarios, one of mixed, unscripted and scripted.
+    description: The scenario generator, one of mixed, unscripted and scripted.
     default: mixed
   shrink:
     description: Whether to shrink failing scenarios. Set it to false when the `merge` action follows.
     default: "true"
   out:
-    description: Folder for the summary, the reports and what fails. What is in its `found` is tried first.
+    description: Output directory for the summary, reports and failing scenarios. Scenarios in its `found` subdirectory run first.
     default: report
   artifact:
-    description: Name under which that folder is uploaded, followed by the share.
+    description: Name of the artifact that the output directory is uploaded as. The shard is appended.
     default: scenarios
 runs:
   using: composite
@@ -42,7 +42,7 @@ runs:
         GENERATOR: ${{ inputs.generator }}
         SHRINK: ${{ inputs.shrink }}
         OUT: ${{ inputs.out }}
-      # With exec, the signal of a job that is cancelled reaches the program.
+      # exec lets the program receive the signal when the job is cancelled.
       run: |
         echo "share=${SHARD/\//-of-}" >>"$GITHUB_OUTPUT"
         read -ra names <<<"${SCENARIOS//$'\n'/ }"

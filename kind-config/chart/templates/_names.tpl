@@ -1,10 +1,10 @@
-{{/* Where the operator works, as a JSON array; "" is everywhere. There is one set of roles for each. */}}
+{{/* The watched namespaces, as a JSON array; "" means all namespaces. Each gets its own set of roles. */}}
 {{- define "etcd-operator.namespaces" -}}
 {{- $one := ternary .Release.Namespace "" .Values.namespaced -}}
 {{- .Values.watchNamespaces | default (list $one) | uniq | toJson -}}
 {{- end }}
 
-{{/* What all objects are called. Labels stay the same, since clusters let the operator in by them. */}}
+{{/* The name of all objects. Labels do not change, because the clusters' NetworkPolicies admit the operator by label. */}}
 {{- define "etcd-operator.name" -}}
 {{- .Values.fullnameOverride | default "etcd-operator" | trunc 50 | trimSuffix "-" -}}
 {{- end }}

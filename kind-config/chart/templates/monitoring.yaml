@@ -1,4 +1,4 @@
-{{- /* What kind-config/alerts.yaml and etcd-alerts.yaml have, where this release wants it. */}}
+{{- /* Renders the objects of kind-config/alerts.yaml and etcd-alerts.yaml in the namespace configured for this release. */}}
 {{- $monitoring := .Values.monitoring }}
 {{- $namespace := $monitoring.namespace | default .Release.Namespace }}
 {{- $labels := merge (dict "app.kubernetes.io/name" "etcd-operator") $monitoring.labels }}

@@ -38,10 +38,10 @@ spec:
         - name: operator
           image: {{ include "etcd-operator.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [/operator] # also for images without an entry point
+          command: [/operator] # supports images without an entrypoint
           args: [run]
           env:
-            - name: POD_NAME # who it is in the lease
+            - name: POD_NAME # holder identity for leader election
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: LEASE_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
@@ -62,7 +62,7 @@ spec:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1
             failureThreshold: 60
-          livenessProbe: # the process alone: a restart does not mend an API server
+          livenessProbe: # checks only the process: a restart cannot fix an API server outage
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
@@ -83,7 +83,7 @@ metadata:
   labels: {app.kubernetes.io/name: etcd-operator}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
-  # Neither replica is ready while the API server is away, or a definition is missing: that is to hold up no drain.
+  # Neither replica is ready while the API server is unreachable or a CRD is missing. That must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app.kubernetes.io/name: etcd-operator}

@@ -1,4 +1,4 @@
-{{- /* The rules are those of kind-config/operator; a test compares. */}}
+{{- /* A test checks that these rules match kind-config/operator. */}}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
@@ -21,7 +21,7 @@ metadata:
 rules:
   - apiGroups: [etcd.etcd.io]
     resources: [etcdclusters]
-    verbs: [get, list, watch, create, delete] # clusters in which backups are proven
+    verbs: [get, list, watch, create, delete] # create and delete: temporary clusters for restore tests
   - apiGroups: [etcd.etcd.io]
     resources: [etcdclusters/status]
     verbs: [patch]
@@ -30,12 +30,12 @@ rules:
     verbs: [update]
   - apiGroups: [etcd.etcd.io]
     resources: [etcdbackups]
-    verbs: [get, list, watch, create, patch, delete] # deleted with what they stand for
+    verbs: [get, list, watch, create, patch, delete] # deleted together with the stored backup
   - apiGroups: [etcd.etcd.io]
     resources: [etcdbackups/status]
     verbs: [patch]
   - apiGroups: [etcd.etcd.io]
-    resources: [etcdbackups/finalizers] # to own their pods
+    resources: [etcdbackups/finalizers] # to own backup pods
     verbs: [update]
   - apiGroups: [etcd.etcd.io]
     resources: [etcdusers]
@@ -53,10 +53,10 @@ rules:
     resources: [configmaps]
     verbs: [get, list, watch, create, patch]
   - apiGroups: [""]
-    resources: [secrets] # certificates: the clusters' own, and those that users name; never listed
+    resources: [secrets] # generated and user-provided certificates; Secrets are never listed
     verbs: [get, create, patch]
   - apiGroups: [cert-manager.io]
-    resources: [certificates] # where spec.tls.issuerRef asks for one
+    resources: [certificates] # used when spec.tls.issuerRef is set
     verbs: [get, create, patch]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
@@ -69,19 +69,19 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, create, patch, delete] # created for backups and to seed volumes; of members only as a dry run: what Kubernetes refuses is told
+    verbs: [get, list, watch, create, patch, delete] # create: backup and volume-seeding pods, and dry runs of member pods to report rejections
   - apiGroups: [""]
-    resources: [pods/eviction] # a restart asks the disruption budget, as a drain does
+    resources: [pods/eviction] # restarts use eviction to respect the PodDisruptionBudget, like a drain
     verbs: [create]
   - apiGroups: [""]
-    resources: [persistentvolumes] # whose machine is gone; a recovery keeps those of the others
+    resources: [persistentvolumes] # to find volumes whose node is gone, and to retain the other members' volumes in a recovery
     verbs: [get, patch]
   - apiGroups: [""]
-    resources: [nodes] # whether a volume's machine is there, and open to new pods
+    resources: [nodes] # to check that a volume's node exists and is schedulable
     verbs: [get, list]
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
-    verbs: [create] # a name cannot be given for a create
+    verbs: [create] # create cannot be restricted by resourceNames
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [etcdclusters.etcd.etcd.io, etcdbackups.etcd.etcd.io, etcdusers.etcd.etcd.io]
@@ -117,7 +117,7 @@ metadata:
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [create] # a name cannot be given for a create
+    verbs: [create] # create cannot be restricted by resourceNames
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [etcd-operator]

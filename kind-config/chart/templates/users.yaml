@@ -1,5 +1,5 @@
 {{- if not (or .Values.namespaced .Values.watchNamespaces) }}
-# What people may do with EtcdClusters who have Kubernetes' own roles `view`, `edit` or `admin`.
+# Grants the built-in `view`, `edit` and `admin` roles access to the operator's custom resources.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

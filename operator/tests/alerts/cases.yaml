@@ -1,5 +1,5 @@
-# What fires, and what does not: `promtool test rules` runs this with the rules of kind-config (see alerts.rs).
-# Each expression lists all alerts that fire by then.
+# Alert test cases. `promtool test rules` runs them against the rules in kind-config (see alerts.rs).
+# Each expression lists all alerts that are firing at its evaluation time.
 rule_files: [rules.yaml]
 evaluation_interval: 15s
 tests:
@@ -25,7 +25,7 @@ tests:
       - {series: 'etcd_operator_leading', values: 1x60}
       - {series: 'etcd_operator_cluster_quorum_margin{namespace="a", cluster="db"}', values: 0x10 -1x30}
       - {series: 'etcd_operator_cluster_members_wanted{namespace="a", cluster="db"}', values: 3x60}
-      # One member is all that this one is to have.
+      # This cluster's desired size is one member.
       - {series: 'etcd_operator_cluster_quorum_margin{namespace="a", cluster="small"}', values: 0x60}
       - {series: 'etcd_operator_cluster_members_wanted{namespace="a", cluster="small"}', values: 1x60}
     promql_expr_test:
@@ -43,7 +43,7 @@ tests:
             exp_annotations:
               runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-leader-quorum-lost-context-deadline-exceeded
               summary: etcd cluster a/db has lost its quorum
-              description: kubectl -n a describe etcdcluster db says what is lost and what can be done.
+              description: Run kubectl -n a describe etcdcluster db to see what is lost and how to recover.
 
   - name: the operator is gone, or cannot do its work
     interval: 1m
@@ -59,7 +59,7 @@ tests:
           - {labels: '{alertname="EtcdOperatorNoLeader"}', value: 1}
           - {labels: '{alertname="EtcdReconcileStalled"}', value: 1}
 
-  - name: a backup is missing, a certificate ends, a database fills up, an upgrade hangs
+  - name: a backup is missing, a certificate expires, a database fills up, an upgrade hangs
     interval: 1m
     input_series:
       - {series: 'etcd_operator_leading', values: 1x60}
@@ -115,7 +115,7 @@ tests:
           - {labels: '{alertname="etcdHighFsyncDurations", severity="critical"}', value: 1}
           - {labels: '{alertname="etcdHighNumberOfLeaderChanges", severity="warning"}', value: 1}
 
-  - name: the operator asks by a login that fails whether authentication is on; writes fail for a reason
+  - name: failed logins from the operator's authentication probe are ignored, but failed writes alert
     interval: 1m
     input_series:
       - {series: 'etcd_operator_leading', values: 1x60}

@@ -1,7 +1,7 @@
 # Every input that the unscripted generator gives the operator. `table.rs` describes the keys of a row.
 # A test fails when a CRD field or a documented annotation has neither a row nor an exemption here.
 
-# By path below `spec`. A row that has rows below it is a group: its rules apply to all of them.
+# Keyed by path under `spec`. A row with child rows is a group: its rules apply to all of them.
 fields:
   size: {valid: [3, 3, 3, 3, 3, 3, 3, 1, 1, 1, 1, 5, 5, 2, 0], invalid: [12], odds: 1, required: true}
   version:
@@ -42,7 +42,7 @@ fields:
   options.quotaBackendBytes: {valid: [134217728, 201326592]}
   options.snapshotCount: {valid: [100, 5000], invalid: [50], odds: 0.1}
 
-  # A closed window changes how every other edit behaves, so many seeds have one.
+  # A closed maintenance window affects every other edit, so many seeds have one.
   maintenance: {valid: [{}], odds: 0.5, latent: true}
   maintenance.windows:
     valid:
@@ -149,7 +149,7 @@ fields:
   backup.store.s3.serviceAccountName: {valid: [backups], prepare: [service-account], odds: 0.003, permanent: true, unreachable: true}
 
   # The simulator has no Google Cloud Storage and no Azure Blob Storage. These rows test validation, the backup pods and
-  # what the operator does while a store cannot be reached.
+  # the operator's behaviour while a store is unreachable.
   backup.store.gcs:
     needs: [backup.store.gcs.bucket, backup.store.gcs.credentialsSecretRef]
     excludes: [backup.store.azure]
@@ -178,7 +178,7 @@ fields:
     odds: 0.002
     permanent: true
 
-  # Only clusters without TLS can be joined, and only with their own quota.
+  # Joining requires a cluster without TLS, and the existing cluster's quota.
   bootstrap.join.endpoints:
     valid: [["http://elsewhere.default.svc.cluster.local:2379"]]
     excludes: [tls, options.quotaBackendBytes]
@@ -217,7 +217,7 @@ fields:
     odds: 0.1
     permanent: true
 
-# Values that are valid one by one, and invalid together.
+# Values that are valid individually but invalid together.
 conflicts:
   - {options.autoCompactionMode: revision, options.autoCompactionRetention: 1m}
 
@@ -243,14 +243,14 @@ annotations:
     needs: [backup.store]
     odds: 0.4
     blocks: true
-  # The right values of the next two come from the advice in the conditions.
+  # Valid values for the next two come from the commands that condition messages suggest.
   etcd.etcd.io/recover-quorum: {valid: ["${clusterID}/1", 1f/1, "yes"], odds: 0.08}
   etcd.etcd.io/remove-members: {valid: [1f2e3d4c/1f], odds: 0.03}
   etcd.etcd.io/use-volumes: {valid: ["${previousUID}"], when: recreation, odds: 0.2}
   etcd.etcd.io/start-empty: {valid: ["${previousUID}"], when: recreation, odds: 0.5}
   etcd.etcd.io/restart: {valid: [now], pod: true, odds: 0.2}
 
-# Other things that a user does. One line of a row is chosen each time.
+# Other user actions. One line of a row is chosen each time.
 actions:
   - lines: ['apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: "manual-${unique}"}, spec: {clusterRef: {name: demo}}}']
     needs: [backup.store]
@@ -266,8 +266,8 @@ actions:
   - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
   - {lines: [delete all volume claims], odds: 0.05}
 
-# Prefixes that lead to the planner rules and actions which random operations reach less than once in 500 seeds. One seed in
-# ten begins with one of them. A test runs each, and checks that it reaches what it names.
+# Scenario prefixes that reach the planner rules and actions that random operations hit less than once in 500 seeds. One seed
+# in ten starts with a prefix. A test runs each and checks that it reaches its targets.
 prefixes:
   - reaches: end a wait of new members for each other
     spec: {size: 5, version: "3.5.21"}
@@ -300,7 +300,7 @@ prefixes:
     spec: {size: 3, options: {flags: {corrupt-check-time: 30s}}}
     lines: [wait 10s, flip a bit in the database of a follower, wait 30s]
 
-# What has to exist before a row's value can work. One line of an entry is chosen per scenario.
+# Prerequisites for a row's value. One line of an entry is chosen per scenario.
 prerequisites:
   external-etcd: [an etcd cluster of 1 runs already, an etcd cluster of 3 runs already]
   issuer: [install cert-manager with a CA issuer]
