@@ -1,4 +1,4 @@
-//! How fast the simulated API server answers, without any transport, and tells its watchers.
+//! Benchmarks request handling and watch delivery in the simulated API server, without a network transport.
 
 use benches::api::Api;
 use criterion::{Criterion, criterion_group, criterion_main};
@@ -34,7 +34,7 @@ fn watches(criterion: &mut Criterion) {
         let mut api = Api::with_pods(5);
         let mut open = api.watch(PODS, watchers);
         let mut turn = 0_u64;
-        let name = format!("api/one change told to {watchers} watchers");
+        let name = format!("api/one change sent to {watchers} watchers");
         criterion.bench_function(&name, |bencher| {
             bencher.iter(|| {
                 turn += 1;

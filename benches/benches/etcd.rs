@@ -1,5 +1,5 @@
-//! How fast three simulated members agree: writes and reads of one client, one after the other,
-//! through the published client, the simulated network and consensus.
+//! Benchmarks sequential writes and reads against simulated etcd clusters, through `etcd-client`, the simulated network
+//! and Raft.
 
 use std::time::Duration;
 

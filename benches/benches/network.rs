@@ -1,5 +1,5 @@
-//! How fast bytes and whole requests go between simulated hosts. Each iteration is a whole
-//! simulation, so that a start is in it: a millisecond or so.
+//! Benchmarks round trips between simulated hosts. Each iteration includes starting a simulation, which takes about a
+//! millisecond.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const PORT: u16 = 2379;
 
-/// Answers every 64 bytes with as many.
+/// Serves an echo of each 64-byte message.
 async fn echo(net: Arc<SimNet>, host: simulator::net::HostId) {
     let mut listener = net.bind(host, PORT).await.expect("a free port");
     while let Ok((mut stream, _)) = listener.accept().await {
@@ -23,7 +23,7 @@ async fn echo(net: Arc<SimNet>, host: simulator::net::HostId) {
     }
 }
 
-/// So many questions and answers, one after the other, with `idle` other hosts that do nothing.
+/// Runs `questions` sequential round trips on a network that also has `idle` idle hosts.
 fn ask(questions: u32, idle: u16) {
     let asked = simulate(1, async |simulation| {
         let net = Arc::new(simulation.net);
@@ -50,7 +50,7 @@ fn network(criterion: &mut Criterion) {
     group.sample_size(20);
     group.throughput(Throughput::Elements(1_000));
     for idle in [0, 40] {
-        let name = format!("1000 questions and answers beside {idle} idle hosts");
+        let name = format!("1000 round trips with {idle} idle hosts");
         group.bench_function(name, |bencher| bencher.iter(|| ask(1_000, idle)));
     }
     group.finish();

@@ -1,4 +1,4 @@
-//! How fast the planner decides: settled, growing, shrinking.
+//! Benchmarks the planner on a steady, a growing and a shrinking cluster.
 
 use std::hint::black_box;
 

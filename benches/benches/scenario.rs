@@ -1,4 +1,4 @@
-//! How fast whole worlds go: a calm one, the walk, made-up stories with faults, and making one small.
+//! Benchmarks full simulations: an idle cluster, a scaling scenario, generated fault scenarios and shrinking.
 
 use std::{hint::black_box, time::Duration};
 
@@ -14,12 +14,12 @@ fn calm(criterion: &mut Criterion) {
     group.sample_size(10).measurement_time(Duration::from_secs(10));
     for size in [1, 3, 5] {
         let minutes = runs::calm(size, "10m");
-        group.bench_function(format!("10 calm minutes of {size}"), |bencher| {
+        group.bench_function(format!("10 idle minutes, {size} members"), |bencher| {
             bencher.iter(|| runs::pass(&minutes, 1));
         });
     }
     let walk = runs::walk();
-    group.bench_function("the walk", |bencher| {
+    group.bench_function("scale 1-3-5-3-1", |bencher| {
         bencher.iter(|| runs::pass(&walk, 1));
     });
     group.finish();
@@ -36,7 +36,7 @@ fn chaos(criterion: &mut Criterion) {
             }
         });
     });
-    // What shrinking itself takes, without the runs that it asks for.
+    // Measures only the shrinker, without the scenario runs that it would request.
     let story = generate::scenario(5, &kinds);
     group.bench_function("shrink, runs not counted", |bencher| {
         bencher.iter(|| shrink(&story, 200, &mut |smaller| smaller.steps.len() > 2));

@@ -1,20 +1,17 @@
-//! An API server that is asked without a socket.
-//!
-//! Owns: requests made of a method, a path and a body.
-//! Always holds: a request that is refused ends the benchmark.
+//! Calls the simulated API server directly, without a socket. A rejected request panics.
 
 use jiff::Timestamp;
 use serde_json::json;
 use simulator::kubernetes::api::{Answer, ApiServer, Reply, Request, Watch};
 
-/// A server with some objects.
+/// A simulated API server that benchmarks call in-process.
 pub struct Api {
     server: ApiServer,
     now: Timestamp,
 }
 
 impl Api {
-    /// A server with so many pods in the namespace `default`.
+    /// Creates a server with `count` pods in the namespace `default`.
     #[must_use]
     pub fn with_pods(count: u16) -> Self {
         let now = Timestamp::UNIX_EPOCH;
@@ -29,10 +26,11 @@ impl Api {
         api
     }
 
-    /// What the server answers.
+    /// Sends a request and returns the reply.
     ///
     /// # Panics
-    /// When it refuses.
+    ///
+    /// Panics if the request is rejected or starts a watch.
     pub fn ask(&mut self, method: &str, path: &str, body: &str) -> Reply {
         match self.server.handle(self.now, &request(method, path, body)) {
             Answer::Reply(reply) if reply.code < 300 => reply,
@@ -41,10 +39,11 @@ impl Api {
         }
     }
 
-    /// Watches on a collection, from now on.
+    /// Opens `count` watches on the collection at `path`, from the current resource version.
     ///
     /// # Panics
-    /// When the server refuses.
+    ///
+    /// Panics if the server rejects a watch.
     pub fn watch(&mut self, path: &str, count: u16) -> Vec<Watch> {
         let revision = self.server.revision();
         let path = format!("{path}?watch=true&resourceVersion={revision}");
@@ -55,7 +54,7 @@ impl Api {
         (0..count).map(|_| open()).collect()
     }
 
-    /// How many events the watch gets.
+    /// Polls `watch` and returns the number of events received.
     pub fn told(&self, watch: &mut Watch) -> usize {
         watch.step(&self.server, self.now).lines.len()
     }

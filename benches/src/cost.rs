@@ -1,37 +1,35 @@
-//! What work takes of this machine.
-//!
-//! Owns: time on the core and memory, as Linux counts them.
-//! Always holds: other processes do not count, and threads that have ended do.
+//! Measures CPU time and memory through Linux's `/proc`. CPU time includes exited threads, but not other processes.
 
 use std::{fs, time::Duration};
 
 use scenarios::memory::memory_kib;
 
-/// Linux counts times of processes in hundredths of a second, on every machine that Rust runs on.
+/// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.
 const TICK: Duration = Duration::from_millis(10);
 
-/// Does the work, and tells how long it had a core.
+/// Runs `work` and returns its result and the CPU time used.
 pub fn on_a_core<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     let before = core_time();
     let done = work();
     (done, core_time().saturating_sub(before))
 }
 
-/// Time that this process has had on cores.
+/// Returns the user and system CPU time of this process.
 ///
 /// # Panics
-/// Where there is no `/proc` of Linux.
+///
+/// Panics if `/proc/self/stat` cannot be read.
 #[must_use]
 pub fn core_time() -> Duration {
-    let text = fs::read_to_string("/proc/self/stat").expect("Linux tells");
-    // The program's name comes before, in parentheses, and may contain spaces.
+    let text = fs::read_to_string("/proc/self/stat").expect("/proc/self/stat is readable on Linux");
+    // Skip the program name, which is in parentheses and may contain spaces.
     let (_, fields) = text.rsplit_once(')').unwrap_or_default();
     let of_user_and_system = fields.split_whitespace().skip(11).take(2);
     let ticks = of_user_and_system.filter_map(|field| field.parse::<u32>().ok());
     TICK * ticks.sum::<u32>()
 }
 
-/// The same as [`memory_kib`], in MiB.
+/// Returns a process's memory figure from [`memory_kib`], converted to MiB.
 #[must_use]
 pub fn memory_mib(process: &str, line: &str) -> Option<f64> {
     memory_kib(process, line).map(|kib| kib as f64 / 1024.0)

@@ -1,8 +1,7 @@
-//! Many clusters, as the one who wants them sees them.
+//! Creates many EtcdClusters and measures how quickly the operator responds to spec changes.
 //!
-//! Owns: making them, waiting until all of them run, and how soon the operator answers a change.
-//! Always holds: an answer is the operator's own word: a status about the spec as it is now.
-//! Deliberately does not know: whether the world is simulated. Times are those of its clock.
+//! A response is a status whose `observedGeneration` matches the spec. Times come from tokio's clock, which is virtual
+//! in a simulation.
 
 use std::time::Duration;
 
@@ -17,24 +16,24 @@ use operator::api::{EtcdCluster, Phase};
 use serde_json::json;
 use tokio::time::Instant;
 
-/// Clusters in one namespace. Controllers look through whole namespaces, so one for all is what no
-/// control plane is made for.
+/// The number of clusters per namespace. Controllers scan whole namespaces, so a single namespace would be an
+/// unrealistic load.
 const PER_NAMESPACE: usize = 20;
-/// Clusters that are being made at a time: as many as a control plane on one core keeps up with.
+/// The maximum number of clusters created concurrently, which a control plane on one core can keep up with.
 const AT_ONCE: usize = 50;
 
-/// Why clusters could not be made or changed.
+/// An error while creating or updating the clusters.
 #[derive(Debug, thiserror::Error)]
 pub enum FleetFailed {
-    /// The API server refuses.
-    #[error("ask the API server: {0}")]
+    /// An API server request failed.
+    #[error("call the API server: {0}")]
     Refused(#[from] kube::Error),
-    /// Nobody tells any more what the operator answers.
-    #[error("wait for the operator's answer: {0}")]
+    /// The watch on a cluster's status failed.
+    #[error("wait for the cluster's status: {0}")]
     Unheard(#[from] wait::Error),
 }
 
-/// Clusters of one size, in namespaces that hold nothing else.
+/// A set of equally sized EtcdClusters in dedicated namespaces.
 #[derive(Clone)]
 pub struct Fleet {
     client: Client,
@@ -44,22 +43,23 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// So many clusters of so many members, none of which is there yet.
+    /// Describes a fleet of `count` clusters with `members` members each, without creating them.
     #[must_use]
     pub fn new(client: Client, count: usize, members: u32) -> Self {
         Self { client, count, members, backups: false }
     }
 
-    /// The same with a schedule for backups and one for drills.
+    /// Sets whether each cluster has a backup schedule and a drill schedule.
     #[must_use]
     pub fn with_backups(self, backups: bool) -> Self {
         Self { backups, ..self }
     }
 
-    /// Makes all of them, the next when one of the last runs, and waits until all run.
+    /// Creates all clusters with limited concurrency, and waits until they are running.
     ///
     /// # Errors
-    /// What the API server refuses, and a watch that ends.
+    ///
+    /// Fails if an API request or a watch fails.
     pub async fn launch(&self) -> Result<(), FleetFailed> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
         for number in (0..self.count).step_by(PER_NAMESPACE) {
@@ -98,11 +98,12 @@ impl Fleet {
         Ok(())
     }
 
-    /// Changes clusters one after the other, so many times in all, and tells how long the operator
-    /// took to answer each. What changes is what becomes of volumes, so that no member has to move.
+    /// Makes `times` sequential spec edits across the clusters and returns the operator's response time for each. The
+    /// edits toggle `retentionPolicy`, which restarts no member.
     ///
     /// # Errors
-    /// What the API server refuses, and a watch that ends.
+    ///
+    /// Fails if an API request or a watch fails.
     pub async fn change(&self, times: usize) -> Result<Vec<Duration>, FleetFailed> {
         let mut took = Vec::new();
         for time in 0..times {

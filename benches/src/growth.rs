@@ -1,8 +1,6 @@
-//! How costs grow with clusters, members and days.
+//! Measures how CPU time, memory and API requests scale with the number of clusters, members and days.
 //!
-//! Owns: the points of each curve, and what is shown of a point.
-//! Always holds: each point is measured in a process of its own; what was measured is written before
-//! the next point begins, so a run that is ended early has lost nothing.
+//! Each point runs in its own process and is saved before the next starts, so an interrupted run keeps its results.
 
 use std::{env, error::Error, fs, path::Path, process::Command};
 
@@ -11,14 +9,14 @@ use serde_json::json;
 
 use crate::idle::{Idle, Took};
 
-/// What grows.
+/// The dimension to scale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Curve {
-    /// Clusters of one member, for ten minutes.
+    /// The number of one-member clusters, each idle for ten minutes.
     Clusters,
-    /// Members of one cluster, for an hour.
+    /// The number of members in one cluster, idle for an hour.
     Members,
-    /// Days of one cluster of three members.
+    /// The number of days for which one three-member cluster is idle.
     Days,
 }
 
@@ -51,10 +49,11 @@ impl Curve {
     }
 }
 
-/// Measures these curves, or all, and prints them.
+/// Measures the curves in `only` (all if empty), prints them and writes them to `folder` as JSON.
 ///
 /// # Errors
-/// When a point cannot be measured, or a file not be written.
+///
+/// Fails if a measurement fails or a file cannot be written.
 pub fn report(only: &[Curve], folder: &Path) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(folder)?;
     let chosen = Curve::ALL.into_iter();
@@ -73,10 +72,11 @@ pub fn report(only: &[Curve], folder: &Path) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Measures one point in a process of its own.
+/// Runs the `idle` benchmark in a child process and returns its measurements.
 ///
 /// # Errors
-/// When it ends without a measurement.
+///
+/// Fails if the child process does not produce a result.
 pub fn in_a_process(idle: Idle) -> Result<Took, Box<dyn Error>> {
     let options = [
         ("--clusters", idle.clusters as u64),
@@ -94,7 +94,11 @@ pub fn in_a_process(idle: Idle) -> Result<Took, Box<dyn Error>> {
     }
     let output = command.stderr(std::process::Stdio::inherit()).output()?;
     if !output.status.success() {
-        return Err(format!("measure {idle:?}: {}", output.status).into());
+        return Err(format!(
+            "measure {} clusters of {} members: {}",
+            idle.clusters, idle.members, output.status
+        )
+        .into());
     }
     Ok(serde_json::from_slice(&output.stdout)?)
 }
@@ -104,12 +108,12 @@ fn heading(curve: Curve) -> String {
         "{:>8} {:>10} {:>12} {:>12} {:>8} {:>12} {:>8} {:>16}",
         curve.name(),
         "launch s",
-        "core s",
+        "CPU s",
         "simulated:1",
         "MiB",
         "requests/min",
         "writes",
-        "answer p50 p99 ms"
+        "latency p50 p99 ms"
     )
 }
 
@@ -127,7 +131,7 @@ fn row(x: f64, idle: Idle, took: &Took) -> String {
     )
 }
 
-/// The value that this part of them does not exceed; they are in order.
+/// Returns the `part` quantile (0 to 1) of the sorted values, by nearest rank, or NaN if there are none.
 #[must_use]
 pub fn quantile(ordered: &[f64], part: f64) -> f64 {
     let last = ordered.len().saturating_sub(1);

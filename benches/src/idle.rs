@@ -1,8 +1,6 @@
-//! Clusters with which nothing happens, in the simulated world.
+//! Measures the simulation cost of idle clusters and the operator's calls while they are idle.
 //!
-//! Owns: what it takes to simulate them, and what the operator asks for meanwhile.
-//! Always holds: what the operator asks for is counted as it leaves, so nothing is missed.
-//! Deliberately does not know: targets.
+//! Calls are counted in the operator's client, so none are missed.
 
 use std::time::Duration;
 
@@ -21,29 +19,29 @@ use crate::{
     fleet::Fleet,
 };
 
-/// Members that one simulated node has room for, with some to spare.
+/// The number of members per simulated node, which leaves spare capacity.
 const MEMBERS_PER_NODE: usize = 60;
-/// Addresses for all that is neither member nor node: API server, operator, user, and some to spare,
-/// as an address that was given back rests for a while.
+/// IP addresses for the API server, the operator and the user, plus spares because a released address is not reused
+/// immediately.
 const OTHER_ADDRESSES: usize = 16;
 
-/// How many, how large, how long.
+/// The size and duration of an idle benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Args)]
 pub struct Idle {
-    /// Clusters.
+    /// The number of clusters.
     #[arg(long, default_value_t = 1, value_parser = at_least_one)]
     pub clusters: usize,
-    /// Members of each.
+    /// The number of members in each cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
     pub members: u32,
-    /// Minutes in which nothing happens, on the world's clock.
+    /// The idle period in minutes (virtual time, except for `served`).
     #[arg(long, default_value_t = 60)]
     pub minutes: u64,
-    /// Each has a schedule for backups and one for drills, neither of which is due.
+    /// Give each cluster a backup schedule and a drill (restore test) schedule, neither of which is due during the run.
     #[arg(long)]
     #[serde(default)]
     pub backups: bool,
-    /// Changes after that, one after the other.
+    /// The number of sequential spec edits after the idle period, used to measure the operator's latency.
     #[arg(long, default_value_t = 100)]
     pub changes: usize,
 }
@@ -51,11 +49,11 @@ pub struct Idle {
 fn at_least_one(text: &str) -> Result<usize, String> {
     let number = text.parse::<usize>().map_err(|error| error.to_string())?;
     let some = (number > 0).then_some(number);
-    some.ok_or_else(|| "there is nothing to measure without clusters".to_owned())
+    some.ok_or_else(|| "at least one cluster is required".to_owned())
 }
 
 impl Idle {
-    /// Nodes that have room for all members.
+    /// Returns the number of nodes needed for all members, at least 3.
     #[must_use]
     pub fn nodes(&self) -> usize {
         (self.pods() / MEMBERS_PER_NODE).max(3)
@@ -65,7 +63,7 @@ impl Idle {
         self.clusters * self.members as usize
     }
 
-    /// A simulation whose network has an address for every member and every node.
+    /// Returns simulation options with enough IP addresses for every member and node.
     fn simulation(&self) -> SimulationOptions {
         let usual = SimulationOptions::new(1);
         let addresses =
@@ -75,31 +73,32 @@ impl Idle {
     }
 }
 
-/// What it took.
+/// The measurements of an idle benchmark in the simulated world.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Took {
-    /// Seconds on the world's clock until all clusters ran.
+    /// Simulated seconds until all clusters were running.
     pub launch_s: f64,
-    /// Seconds on the core until then.
+    /// CPU seconds used until all clusters were running.
     pub launch_core_s: f64,
-    /// Seconds on the core for the idle time.
+    /// CPU seconds used during the idle period.
     pub idle_core_s: f64,
-    /// The operator's requests to the API server in the idle time.
+    /// The number of API server requests that the operator sent during the idle period.
     pub requests: u64,
-    /// Those of them that write.
+    /// The number of API server writes during the idle period.
     pub writes: u64,
-    /// Its calls to members of etcd.
+    /// The number of etcd calls that the operator made during the idle period.
     pub etcd_calls: u64,
-    /// Milliseconds on the world's clock to the answer of each change, the shortest first.
+    /// The operator's response time to each spec edit, in simulated milliseconds, sorted ascending.
     pub answers_ms: Vec<f64>,
-    /// The most memory that the whole simulation had, in MiB.
+    /// The peak resident memory of the whole simulation, in MiB.
     pub peak_mib: f64,
 }
 
-/// Lets them idle.
+/// Runs the idle benchmark in a simulation.
 ///
 /// # Panics
-/// When the simulation does not start, or the clusters do not.
+///
+/// Panics if the simulation or the clusters fail to start.
 #[must_use]
 pub fn idle(idle: Idle) -> Took {
     let body = async |simulation: Simulation| {
@@ -126,10 +125,10 @@ pub fn idle(idle: Idle) -> Took {
 async fn watch(idle: Idle, operator: &Operator, fleet: &Fleet) -> Took {
     let (began, core) = (Instant::now(), core_time());
     let mut progress = Progress::on_stderr();
-    progress.show(&format!("{} clusters are launched", idle.clusters));
+    progress.show(&format!("launching {} clusters", idle.clusters));
     fleet.launch().await.unwrap_or_else(|failed| panic!("failed to {failed}"));
     let (launched, launched_core) = (began.elapsed(), core_time());
-    // The last status is written, the last look follows.
+    // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
     let (before, idle_core) = (calls(operator), core_time());

@@ -1,9 +1,7 @@
-//! Benchmarks: the planner, and whole scenarios in the simulated world.
-//!
-//! Owns: nothing but what benchmarks share: pictures of clusters, servers, scenarios.
-//! Deliberately does not know: targets. Numbers are read and compared by people; see `README.md`.
+//! Shared fixtures and measurements for benchmarks of the planner and the simulator. See `README.md` for how to read
+//! the results.
 
-// Nobody else uses this crate: a comment is there where it says something.
+// This crate is internal, so doc comments are optional.
 #![allow(missing_docs)]
 
 pub mod api;
@@ -23,7 +21,7 @@ use operator::{
     validate::Desired,
 };
 
-/// A healthy cluster of this many voters, and a wish for `size`.
+/// Returns planner inputs for a healthy cluster with `voters` voting members and a desired size of `size`.
 #[must_use]
 pub fn healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
     let desired = desired(size);

@@ -1,8 +1,6 @@
-//! What the project promises in numbers, measured.
+//! The `report` command, which measures the project's performance targets.
 //!
-//! Owns: the command line, and which measurement runs in which process.
-//! Always holds: what is measured runs in a process of its own, so that its memory is its own.
-//! Deliberately does not know: how anything is measured.
+//! Memory is measured in a separate process for each benchmark, so that results do not affect each other.
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -15,11 +13,11 @@ use benches::{
 use clap::{Parser, Subcommand};
 use serde::Serialize;
 
-// As in `scenarios`: what is measured is what people run.
+// The same allocator as the `scenarios` binary, so that results match real runs.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Measures what the project promises. Build it with `--profile campaign`, and close other work.
+/// Measures the project's performance. Build it with `--profile campaign` and run it on an otherwise idle machine.
 #[derive(Parser)]
 #[command(name = "report")]
 struct Cli {
@@ -29,25 +27,24 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// The table of targets: simulation, chaos, model check.
+    /// Compare simulation, fuzzing and model checking speed with their targets.
     Targets {
-        /// Also write it as JSON.
+        /// Also write the results to this file as JSON.
         #[arg(long, value_name = "FILE")]
         json: Option<PathBuf>,
     },
-    /// Time, memory and requests as clusters, members and days grow.
+    /// Measure time, memory and requests as the number of clusters, members and days grows.
     Growth {
-        /// Which curve; all of them when left out.
+        /// The curve to measure (default: all).
         #[arg(long, value_enum)]
         only: Vec<Curve>,
-        /// Where the points go, as JSON.
+        /// The directory for the JSON results.
         #[arg(long, default_value = "growth", value_name = "FOLDER")]
         out: PathBuf,
     },
-    /// One point of the curves: clusters that idle in the simulated world. Prints JSON.
+    /// Measure idle clusters in the simulated world (one point of `growth`). Prints JSON.
     Idle(Idle),
-    /// Idle clusters for an operator in a process of its own, against `simulator serve`, in real time.
-    /// Prints JSON.
+    /// Measure an operator process with idle clusters, against `simulator serve` in real time. Prints JSON.
     Served {
         #[command(flatten)]
         idle: Idle,

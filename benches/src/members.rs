@@ -1,7 +1,4 @@
-//! An etcd cluster without Kubernetes.
-//!
-//! Owns: members that start together on hosts of a simulated network, and a client of them.
-//! Always holds: there is a leader before the first client is handed out.
+//! A simulated etcd cluster without Kubernetes. `start` returns only once the cluster has a leader.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
@@ -18,7 +15,7 @@ use tower::{
     util::{BoxCloneSyncService, MapErr},
 };
 
-/// Members of one cluster.
+/// The running members of one simulated etcd cluster.
 pub struct Members {
     net: Arc<dyn Net>,
     client: HostId,
@@ -26,7 +23,7 @@ pub struct Members {
     _running: Vec<Running>,
 }
 
-/// Everything is reached by its address.
+/// A resolver that resolves no names, because all URLs use IP addresses.
 struct NoNames;
 
 impl Resolve for NoNames {
@@ -36,10 +33,11 @@ impl Resolve for NoNames {
 }
 
 impl Members {
-    /// Starts so many members, and waits until they have a leader.
+    /// Starts `size` members and waits until they have a leader.
     ///
     /// # Panics
-    /// When they have none within ten seconds.
+    ///
+    /// Panics if there is no leader within ten seconds.
     pub async fn start(simulation: &Simulation, size: u16) -> Self {
         let net: Arc<dyn Net> = Arc::new(simulation.net.clone());
         let hosts: Vec<(String, HostId)> = (0..size)
@@ -84,7 +82,7 @@ impl Members {
         members
     }
 
-    /// A client of the first member, once that answers for a majority.
+    /// Returns a client for the first member, once that member serves linearizable reads.
     pub async fn client(&self) -> Client {
         loop {
             if let Some(client) = self.dial().await {

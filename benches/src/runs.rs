@@ -1,7 +1,4 @@
-//! Scenarios to measure with.
-//!
-//! Owns: their texts, and running one to its end.
-//! Always holds: a run that does not pass ends the benchmark: what failed early was not fast.
+//! Scenarios for benchmarks. A failing run panics, because an early failure would look fast.
 
 use scenarios::{
     scenario::{Scenario, parse},
@@ -9,10 +6,11 @@ use scenarios::{
     worlds::{Effort, Request},
 };
 
-/// A cluster that is made and then left alone for `lasting`, a span such as `10m`.
+/// Returns a scenario that creates a cluster and leaves it idle for `lasting`, a duration such as `10m`.
 ///
 /// # Panics
-/// When that is no span.
+///
+/// Panics if `lasting` is not a valid duration.
 #[must_use]
 pub fn calm(size: u32, lasting: &str) -> Scenario {
     let member = if size == 1 { "member" } else { "members" };
@@ -25,22 +23,24 @@ pub fn calm(size: u32, lasting: &str) -> Scenario {
     parse(&text).unwrap_or_else(|wrong| panic!("{text}: {wrong:?}"))
 }
 
-/// The walk through five sizes under traffic.
+/// Returns the scenario that scales a cluster through 1, 3, 5, 3 and 1 members under traffic.
 ///
 /// # Panics
-/// Never: the file is part of the repository.
+///
+/// Only if the bundled scenario file is invalid.
 #[must_use]
 pub fn walk() -> Scenario {
     parse(include_str!("../../scenarios/files/walk-1-3-5-3-1.scenario")).expect("it parses")
 }
 
-/// Runs a scenario, and tells what it took.
+/// Runs a scenario and returns its poll and packet counts.
 ///
 /// # Panics
-/// When it does not pass.
+///
+/// Panics if the scenario fails.
 pub fn pass(scenario: &Scenario, seed: u64) -> Effort {
     let request = Request::new(scenario.clone(), seed);
     let ran = sim::run(&request, &mut |_| {}).unwrap_or_else(|failed| panic!("{failed}"));
     assert_eq!(ran.outcome.reason, None);
-    ran.effort.expect("a simulation counts what it takes")
+    ran.effort.expect("a simulated run reports its effort")
 }

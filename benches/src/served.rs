@@ -1,8 +1,6 @@
-//! Clusters with which nothing happens, for an operator in a process of its own.
+//! Measures an operator process with idle clusters, against `simulator serve` in real time.
 //!
-//! Owns: the served world and the operator as child processes, and what the operator tells of itself.
-//! Always holds: both end with the measurement, unless that is killed.
-//! Deliberately does not know: targets.
+//! Both child processes are killed when the measurement ends, unless this process is killed first.
 
 use std::{
     error::Error,
@@ -29,49 +27,50 @@ use tokio::{
 
 use crate::{cost::memory_mib, fleet::Fleet, idle::Idle};
 
-/// The programs that are measured.
+/// The binaries to measure.
 #[derive(Clone, Debug, Args)]
 pub struct Programs {
-    /// The operator program.
+    /// The path of the operator binary.
     #[arg(long, value_name = "PATH")]
     pub operator: PathBuf,
-    /// The simulator program.
+    /// The path of the simulator binary.
     #[arg(long, value_name = "PATH")]
     pub simulator: PathBuf,
 }
 
-/// What the operator took.
+/// The measurements of an operator process with idle clusters.
 #[derive(Clone, Debug, Serialize)]
 pub struct Took {
-    /// Seconds until all clusters ran.
+    /// Seconds until all clusters were running.
     pub launch_s: f64,
-    /// Memory of the operator at the end of the idle time, in MiB.
+    /// The operator's resident memory at the end of the idle period, in MiB.
     pub operator_mib: f64,
-    /// The most that it ever had.
+    /// The operator's peak resident memory, in MiB.
     pub operator_peak_mib: f64,
-    /// Its requests to the API server in a minute of the idle time.
+    /// The operator's API server requests per minute during the idle period.
     pub requests_per_minute: f64,
-    /// Those of them that write.
+    /// The operator's API server writes per minute during the idle period.
     pub writes_per_minute: f64,
-    /// Milliseconds to the answer of each change, the shortest first.
+    /// The operator's response time to each spec edit, in milliseconds, sorted ascending.
     pub answers_ms: Vec<f64>,
 }
 
-/// A child that ends with whoever started it.
+/// A child process that is killed on drop.
 struct Ends(Child);
 
 impl Drop for Ends {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Lets clusters idle before the operator.
+/// Runs the idle benchmark against operator and simulator processes.
 ///
 /// # Errors
-/// When a program does not start, or the API server refuses.
+///
+/// Fails if a process does not start or an API request fails.
 pub fn served(programs: &Programs, idle: Idle) -> Result<Took, Box<dyn Error>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(watch(programs, idle))
@@ -85,7 +84,7 @@ async fn watch(programs: &Programs, idle: Idle) -> Result<Took, Box<dyn Error>> 
     let definitions = Api::all(client.clone());
     definitions.create(&PostParams::default(), &operator::crd()).await?;
 
-    // Free at this moment, and nobody else is told of it.
+    // Let the OS pick a free port. It is unlikely to be taken before the operator binds it.
     let metrics = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
     let operator = Ends(
         Command::new(&programs.operator)
@@ -99,7 +98,7 @@ async fn watch(programs: &Programs, idle: Idle) -> Result<Took, Box<dyn Error>> 
     let began = Instant::now();
     fleet.launch().await?;
     let launch_s = began.elapsed().as_secs_f64();
-    // The last status is written, the last look follows.
+    // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
     let before = Requests::of(&metrics).await?;
@@ -130,7 +129,7 @@ async fn serve(simulator: &Path, kubeconfig: &Path, idle: Idle) -> io::Result<En
     let mut world = Ends(world);
     while !fs::read_to_string(kubeconfig).is_ok_and(|text| text.contains("users:")) {
         if let Some(status) = world.0.try_wait()? {
-            return Err(io::Error::other(format!("the simulator ended: {status}")));
+            return Err(io::Error::other(format!("the simulator exited: {status}")));
         }
         sleep(Duration::from_millis(20)).await;
     }
@@ -143,7 +142,7 @@ async fn client(kubeconfig: &Path) -> Result<Client, Box<dyn Error>> {
     Ok(Client::try_from(Config::from_custom_kubeconfig(read, &options).await?)?)
 }
 
-/// Requests to the API server, as the operator counts them.
+/// API request counts from the operator's metrics.
 struct Requests {
     all: f64,
     writes: f64,

@@ -1,8 +1,6 @@
-//! The table of targets.
+//! Measures the performance targets and prints them as a table.
 //!
-//! Owns: what was promised, and how each promise is measured here.
-//! Always holds: times are those of one core, so other work on the machine counts little.
-//! Deliberately does not know: real clusters.
+//! Rates are based on CPU time, so other load on the machine has little effect.
 
 use std::{error::Error, fs, path::Path, time::Duration};
 
@@ -21,10 +19,10 @@ use crate::{
     idle::Idle,
 };
 
-/// Stories with faults that are run for a row.
+/// The number of generated fault scenarios to run for the throughput measurement.
 const STORIES: usize = 60;
 
-/// A promise, and what was measured.
+/// A performance target and its measured value.
 #[derive(Debug, Serialize)]
 struct Row {
     what: &'static str,
@@ -50,10 +48,11 @@ impl Row {
     }
 }
 
-/// Measures the rows one by one and prints them.
+/// Measures and prints each target, and writes the results to `json` if given.
 ///
 /// # Errors
-/// When a measurement fails, or the file cannot be written.
+///
+/// Fails if a measurement fails or the file cannot be written.
 pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
     println!("{:<58} {:>10} {:>12}", "", "measured", "target");
     let mut rows = Vec::new();
@@ -73,7 +72,7 @@ fn calm() -> Result<Vec<Row>, Box<dyn Error>> {
     let hour = Idle { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
     let took = in_a_process(hour)?;
     let seconds = 3600.0 / took.idle_core_s;
-    Ok(vec![Row::at_least("seconds simulated in one, calm cluster of 3", 10_000.0, seconds)])
+    Ok(vec![Row::at_least("simulated seconds per CPU second, 3 idle members", 10_000.0, seconds)])
 }
 
 fn chaos() -> Result<Vec<Row>, Box<dyn Error>> {
@@ -85,15 +84,15 @@ fn chaos() -> Result<Vec<Row>, Box<dyn Error>> {
     let (simulated_five, core_five) = run(of_five.take(STORIES / 3));
     Ok(vec![
         Row::at_least(
-            "the same under all faults, 5 members",
+            "simulated seconds per CPU second, 5 members, all faults",
             2_000.0,
             simulated_five.as_secs_f64() / core_five.as_secs_f64(),
         ),
-        Row::at_least("whole stories with faults, per core and minute", 300.0, runs),
+        Row::at_least("fault scenarios per CPU minute", 300.0, runs),
     ])
 }
 
-/// Time in the world, and on the core.
+/// Runs the scenarios and returns the total simulated time and CPU time.
 fn run(stories: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
     let (mut simulated, mut core) = (Duration::ZERO, Duration::ZERO);
     for (seed, story) in stories {
@@ -114,7 +113,7 @@ fn search_states() -> Result<Vec<Row>, Box<dyn Error>> {
     };
     let (found, took) = on_a_core(|| search(&bounds, &plan, &mut |_| {}));
     let row = Row::at_least(
-        "states of the model check, per core and second",
+        "model checker states per CPU second",
         1_000_000.0,
         found.progress.states as f64 / took.as_secs_f64(),
     );
@@ -131,7 +130,7 @@ fn many() -> Result<Vec<Row>, Box<dyn Error>> {
     })?;
     let writes = took.writes as f64 / 10.0;
     println!(
-        "1 000 idle clusters: a change is answered in {:.0} ms (p50), {:.0} ms (p99)",
+        "1 000 idle clusters: a spec edit is reconciled in {:.0} ms (p50), {:.0} ms (p99)",
         quantile(&took.answers_ms, 0.5),
         quantile(&took.answers_ms, 0.99)
     );

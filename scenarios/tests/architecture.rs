@@ -1,11 +1,11 @@
-//! Modules use each other as `ARCHITECTURE.md` draws them: downwards only.
+//! Checks that each module depends only on modules in lower layers of the diagrams in `ARCHITECTURE.md`.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-/// The modules that a file uses, tests apart.
+/// Returns the top-level modules that `file` references through `crate::`, ignoring test code.
 fn used(file: &Path) -> Vec<String> {
     let code = fs::read_to_string(file).expect("a source file");
     let code = code.split("#[cfg(test)]").next().unwrap_or_default();
@@ -22,7 +22,7 @@ fn used(file: &Path) -> Vec<String> {
     used
 }
 
-/// The first word of each item of a list, up to the brace that closes it.
+/// Returns the first path segment of each item in a `use` list, up to the closing brace.
 fn items(list: &str) -> Vec<String> {
     let (mut depth, mut item, mut found) = (0, String::new(), Vec::new());
     for letter in list.chars() {
@@ -50,7 +50,7 @@ fn sources(folder: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { sources(&path) } else { vec![path] }).collect()
 }
 
-/// Holds the drawing of a package to its code.
+/// Asserts that the imports of `package` follow its layer diagram in `ARCHITECTURE.md`.
 fn check(package: &str) {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
     let page = fs::read_to_string(root.join("ARCHITECTURE.md")).expect("the architecture");
@@ -70,7 +70,8 @@ fn check(package: &str) {
         if ["lib", "main"].contains(&module) {
             continue;
         }
-        let own = row(module).unwrap_or_else(|| panic!("{module} is not drawn"));
+        let own = row(module)
+            .unwrap_or_else(|| panic!("{module} is missing from the diagram in ARCHITECTURE.md"));
         for used in used(file).iter().filter(|used| *used != module) {
             let below = row(used).is_some_and(|used| used > own);
             assert!(below, "{path} uses {used}, which is not below {module}");

@@ -1,4 +1,4 @@
-//! Campaigns as users run them: stopped by a signal, with saved scenarios, and merged from shards.
+//! CLI tests of fuzzing campaigns: stopping on a signal, rerunning saved scenarios and merging shards.
 
 use std::{
     fs,
@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-/// A campaign that has many more seeds than it will run, writing into the folder.
+/// Spawns `scenarios fuzz` in `folder`, with enough seeds to keep running until it is stopped.
 fn campaign(folder: &Path, more: &[&str]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
     command.args(["fuzz", "--seeds", "1000", "--keep-going", "--no-shrink", "--html"]);
@@ -24,7 +24,7 @@ fn signal(campaign: &Child, signal: &str) {
     assert!(sent.success());
 }
 
-/// What a campaign tells while it runs, line by line.
+/// Returns the lines of the child's standard error as they are written.
 fn told(campaign: &mut Child) -> impl Iterator<Item = String> + use<> {
     let lines = BufReader::new(campaign.stderr.take().expect("standard error")).lines();
     lines.map_while(Result::ok)
@@ -41,8 +41,8 @@ fn what_was_found_is_on_disk_before_it_is_told_and_reported_after_a_signal() {
     let mut campaign = campaign(folder.path(), &["--planted", "names-when-ready"]);
     let mut told = told(&mut campaign);
     let found = told.find(|line| line.contains("reproduce:"));
-    assert!(found.is_some(), "the operator is bad enough");
-    // This is what SIGKILL would leave.
+    assert!(found.is_some(), "the campaign must find the planted bug");
+    // The files must already be complete, in case the campaign gets SIGKILL.
     let scenario = read(folder.path(), "found/fuzz-1.scenario");
     assert!(scenario.starts_with("# Found by `scenarios fuzz`, seed 1.\n# liveness: "));
     assert!(read(folder.path(), "found/fuzz-1.html").ends_with("</html>\n"));
@@ -54,7 +54,7 @@ fn what_was_found_is_on_disk_before_it_is_told_and_reported_after_a_signal() {
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let last = text.lines().last().unwrap_or_default();
     assert!(last.starts_with("FAILED") && last.ends_with("stopped by SIGTERM"), "{text}");
-    assert_eq!(output.status.code(), Some(2), "what was found decides");
+    assert_eq!(output.status.code(), Some(2), "the failure determines the exit code");
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn a_campaign_that_was_stopped_has_not_passed() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut campaign = campaign(folder.path(), &["--generator", "scripted"]);
     let mut told = told(&mut campaign);
-    assert!(told.next().is_some(), "it tells which seeds it has");
+    assert!(told.next().is_some(), "the campaign prints its seeds");
     signal(&campaign, "INT");
     let output = campaign.wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(128 + 2));
@@ -79,7 +79,7 @@ fn places_that_cannot_be_written_are_refused_before_anything_runs() {
     assert!(text.contains("failed to make the folder found"), "{text}");
 }
 
-/// What a short campaign over the folder says and its exit code.
+/// Fuzzes one seed with the saved failures in `folder`. Returns standard error and the exit code.
 fn again(folder: &Path) -> (String, Option<i32>) {
     let arguments = ["fuzz", "--seed", "9", "--seeds", "1", "--out", "found", "--no-shrink"];
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
@@ -109,18 +109,19 @@ fn what_was_found_is_tried_first_and_does_not_count_where_it_is_known() {
     fs::write(&file, story).expect("written");
     let (told, code) = again(folder.path());
     assert!(told.contains("seed 5: liveness: `expect 3 members within 20s`"), "{told}");
-    assert!(!told.contains("seed 9: "), "the first failure ends it: {told}");
+    assert!(!told.contains("seed 9: "), "the first failure stops the campaign: {told}");
     assert_eq!(code, Some(2));
-    assert_eq!(fs::read_to_string(&file).expect("read"), story, "it stays as it is");
+    assert_eq!(fs::read_to_string(&file).expect("read"), story, "the saved file is unchanged");
     fs::write(&file, format!("known to fail: \"issue 7\"\n{story}")).expect("written");
     let (told, _) = again(folder.path());
     assert!(told.contains("fuzz-5.scenario: fails as is known: issue 7"), "{told}");
-    assert!(told.contains("seed 9: "), "and the campaign goes on: {told}");
+    assert!(told.contains("seed 9: "), "the campaign continues: {told}");
 }
 
 const WAITS: &str = "cluster demo: size 1, version 3.5.21\nstep \"a\"\n  wait 1s\n";
 
-/// What a command says and its exit code, in a folder that has `a.scenario`.
+/// Writes `a.scenario` to `folder` and runs the `scenarios` command `line` there. Returns standard error and the exit
+/// code.
 fn beside_a_story(folder: &Path, line: &str) -> (String, Option<i32>) {
     fs::write(folder.join("a.scenario"), WAITS).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
@@ -169,10 +170,10 @@ fn a_scenario_is_not_taken_for_the_name_of_a_report() {
     }
 }
 
-/// An operator bug that every scenario shows as soon as its cluster starts.
+/// CLI arguments that plant an operator bug that fails every scenario as soon as its cluster starts.
 const CHEAP_BUG: &str = "--planted claim-of-a-member";
 
-/// The standard output and the exit code of a command.
+/// Runs the `scenarios` command `line` in `folder`. Returns standard output and the exit code.
 fn scenarios(folder: &Path, line: &str) -> (String, Option<i32>) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
     command.args(line.split(' ')).env_remove("GITHUB_STEP_SUMMARY").current_dir(folder);

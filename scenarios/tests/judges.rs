@@ -1,6 +1,5 @@
-//! What the operator does to data is seen in a whole world, and judged.
-//!
-//! A few stories, which the good operator passes and each of the bad ones fails by the rule that is meant.
+//! End-to-end tests of the invariant checks: the real operator passes each scenario, and each planted bug fails the
+//! check that is meant to catch it.
 
 use std::{io::Write, process::Command};
 
@@ -21,7 +20,7 @@ step "change"
   expect 1 member within 60s
 "#;
 
-/// A member cannot reach the others while the cluster is backed up.
+/// Scenario: one member is partitioned from the others during a backup.
 const BACKUP: &str = r#"
 cluster demo: size 3, version 3.5.21, volumes deleted with it
 traffic: 10 puts and 10 reads per second over 5 keys
@@ -43,7 +42,7 @@ step "and back"
   expect what was backed up is readable
 "#;
 
-/// Clients come without TLS, and then a cluster begins to serve it.
+/// Scenario: a cluster enables client TLS while plaintext clients are connected.
 const TLS: &str = r#"
 cluster demo: size 3, version 3.6.17, volumes deleted with it
 traffic: 20 puts and 20 reads per second over 5 keys
@@ -60,7 +59,7 @@ step "over TLS as well"
   expect no write stalled longer than 500ms
 "#;
 
-/// The key of the authority is known to somebody.
+/// Scenario: the CA is replaced by deleting its Secret, as after a key compromise.
 const AUTHORITY: &str = r#"
 cluster demo: size 3, version 3.6.17, volumes deleted with it
 clients connect over TLS
@@ -75,7 +74,7 @@ step "another authority"
   expect 3 members within 10s
 "#;
 
-/// A cluster goes back to its backup, and serves on for a while.
+/// Scenario: a cluster is restored in place from its backup and keeps serving.
 const BACK: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 10 puts and 4 reads per second over 5 keys
@@ -95,7 +94,7 @@ step "and back"
   expect every acknowledged write is readable
 "#;
 
-/// Two backups, and then the cluster is gone.
+/// Scenario: a cluster is backed up twice, deleted and recreated from a backup.
 const TWO: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 4 puts and 4 reads per second over 5 keys
@@ -118,7 +117,7 @@ step "and back"
   expect what was backed up is readable
 "#;
 
-/// Every write is stored, a member cannot reach the others, and then somebody deletes all.
+/// Scenario: point-in-time recovery of a cluster while one member is partitioned.
 const MOMENT: &str = r#"
 cluster demo: size 3, version 3.6.17, volumes deleted with it
 traffic: 10 puts and 4 reads per second over 5 keys
@@ -141,7 +140,7 @@ step "back to the moment before"
   expect 3 members within 180s
 "#;
 
-/// A cluster goes back to a moment, and then once more to the same one.
+/// Scenario: two point-in-time recoveries to the same target.
 const TWICE: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 4 puts and 4 reads per second over 5 keys
@@ -167,10 +166,11 @@ step "and back again"
   wait 10s
 "#;
 
-/// One survivor goes on, and gives others the revisions that were lost.
+/// Scenario: point-in-time recovery after a quorum recovery, in which the surviving member reuses the lost revision
+/// numbers.
 const SURVIVOR: &str = include_str!("../files/back-after-a-recovery.scenario");
 
-/// Backups and the writes between them are proven.
+/// Scenario: drills (restore tests) verify the backups and the writes archived between them.
 const PROVEN: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 1 puts and 1 reads per second over 5 keys
@@ -192,7 +192,7 @@ step "every write is stored, and proven"
   expect the status names "Continuous" within 60s
 "#;
 
-/// Two drills, one after the other.
+/// Scenario: two consecutive drills (restore tests).
 const DRILLED: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 
@@ -204,7 +204,8 @@ step "proven twice"
   expect a drill passes within 3m
 "#;
 
-/// The volumes of an earlier cluster are kept, and nobody has said that they do not count.
+/// Scenario: a cluster is created while the volumes of a deleted cluster with the same name are retained, and the user
+/// has not approved ignoring them.
 const KEPT: &str = r#"
 cluster demo: size 1, version 3.6.17
 traffic: 4 puts and 4 reads per second over 5 keys
@@ -222,7 +223,7 @@ step "and one of its name"
   expect the status names "EarlierClusterKept" within 1s
 "#;
 
-/// How the run of a story ended.
+/// Runs a scenario, optionally with a planted bug, and returns its JSON report.
 fn run(story: &str, planted: Option<&str>) -> Value {
     let mut file = tempfile::NamedTempFile::with_suffix(".scenario").expect("a file");
     file.write_all(story.as_bytes()).expect("written");
@@ -237,7 +238,7 @@ fn run(story: &str, planted: Option<&str>) -> Value {
     document["runs"][0].clone()
 }
 
-/// The rules that an operator breaks in a story.
+/// Runs a scenario and returns the names of the violated invariants.
 fn broken(story: &str, planted: Option<&str>) -> Vec<String> {
     let run = run(story, planted);
     let violations = run["violations"].as_array();
@@ -340,7 +341,7 @@ fn backups_that_go_with_their_cluster() {
 
 #[test]
 fn the_youngest_backup_in_place_of_the_one_that_is_named() {
-    // What comes is not what was asked for, and the good half of the operator takes no other.
+    // The agent fetches the wrong backup, and the operator's unmodified code rejects it.
     fails(BACK, "latest-of-anybody", "the cluster is restored");
 }
 
@@ -396,7 +397,8 @@ fn writes_that_a_member_never_heard_of() {
 
 #[test]
 fn writes_that_were_stored_in_another_order() {
-    // Chance decides which drills go through the log: with other keys, they are others. The one writer has every fourth.
+    // Which drills replay the log depends on the keys written, so try several key counts. The single writer owns every
+    // fourth key.
     let keys = [9, 13, 17, 21, 5].into_iter();
     let mut stories = keys.map(|keys| PROVEN.replace("5 keys", &format!("{keys} keys")));
     let rule = "what was backed up can be restored".to_owned();

@@ -1,4 +1,4 @@
-//! Short runs of the program in the simulated world: a fault does what its sentence says, and so does an option.
+//! Short `scenarios run` tests in the simulated world, which check that faults and CLI options behave as documented.
 
 use std::{collections::BTreeSet, fs, process::Command};
 
@@ -6,7 +6,7 @@ use chaos::history::linearizable::Budget;
 use scenarios::{report::Verdict, scenario::parse, sim, worlds::Request};
 use serde_json::Value;
 
-/// The runs of a story that goes on like this once three members are there.
+/// Runs a scenario that creates three members and then executes `lines`. Returns the JSON report of each run.
 fn runs(lines: &str, options: &[&str]) -> Vec<Value> {
     let text = format!(
         "cluster demo: size 3, version 3.5.21\ntraffic: 4 puts and 0 reads per second over 4 keys\n\
@@ -112,7 +112,7 @@ fn a_run_that_takes_too_long_is_a_crash_and_the_next_one_begins() {
     assert!(runs[1]["reason"].to_string().contains("did not end within 1ms"));
 }
 
-/// One member with clients, up to its creation.
+/// The start of a scenario that creates a one-member cluster with client traffic.
 const ALONE: &str = "cluster demo: size 1, version 3.5.21\n\
     traffic: 6 puts and 2 reads per second over 4 keys\nstep \"a\"\ncreate the cluster\n";
 
@@ -156,7 +156,7 @@ fn the_exported_histories_have_every_run_and_every_kind_of_operation() {
 
 #[test]
 fn a_run_whose_check_runs_out_of_budget_is_undecided() {
-    simulator::determinism::prepare_process().expect("nothing drew keys before");
+    simulator::determinism::prepare_process().expect("no hash keys were generated before");
     let text =
         format!("{ALONE}expect 1 member\nwait 2s\nfinally\nexpect no invariant was violated\n");
     let request = Request::new(parse(&text).expect("a scenario"), 1);

@@ -1,4 +1,4 @@
-//! A soak that somebody kills: it goes on where it was, and what it had found stays found.
+//! Tests that a killed soak run resumes where it stopped and keeps the violations it found.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -12,7 +12,7 @@ use k8s_openapi::api::batch::v1::Job;
 use scenarios::cli::Cli;
 use serde_json::Value;
 
-/// A soak that runs, until it is killed by being dropped.
+/// A running `scenarios soak` process, which is killed on drop.
 struct Soak {
     child: Child,
     lines: Box<dyn Iterator<Item = String>>,
@@ -37,7 +37,7 @@ impl Soak {
         Self { child, lines: Box::new(lines.map_while(Result::ok)) }
     }
 
-    /// The next line of this kind.
+    /// Returns the next JSON output line whose `what` field matches.
     fn told(&mut self, what: &str) -> Value {
         let mut lines = self.lines.by_ref().map(|it| it.parse::<Value>().expect("JSON"));
         lines.find(|line| line["what"] == what).expect(what)
@@ -57,7 +57,7 @@ impl Soak {
 
 impl Drop for Soak {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

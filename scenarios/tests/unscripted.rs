@@ -1,4 +1,4 @@
-//! The unscripted search through the command line: its manual, its determinism, and the bugs that it has found.
+//! CLI tests of unscripted fuzzing: the documented example, determinism and the list of known failures.
 
 use std::{
     collections::BTreeSet,
@@ -98,7 +98,7 @@ fn the_track_record_lists_exactly_the_known_failures() {
     assert_eq!(listed, known);
 }
 
-/// The unit tests of the oracles show each rule. These show that a whole run reports what an oracle finds.
+/// Checks that a full run reports oracle violations. The oracles' unit tests cover the individual rules.
 #[test]
 fn the_oracles_detect_planted_bugs() {
     let upgrade = "unscripted\ncluster demo: size 1, version 3.6.16\nstep \"a\"\n\

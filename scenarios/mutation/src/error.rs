@@ -1,4 +1,4 @@
-//! The reasons why a command of `mutation` fails.
+//! Errors of the `mutation` commands.
 
 use std::{
     io,

@@ -32,7 +32,7 @@ pub struct Guard {
     pub bytes: Range<usize>,
 }
 
-/// The guards outside of tests, in source order.
+/// Returns the guards (Boolean conditions) in `source` in order, skipping test code.
 pub fn find(source: &str) -> syn::Result<Vec<Guard>> {
     let mut finder = Finder(Vec::new());
     finder.visit_file(&syn::parse_file(source)?);

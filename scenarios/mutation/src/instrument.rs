@@ -14,7 +14,7 @@ use crate::{error::Error, guards};
 
 const SWITCH: &str = include_str!("switch.rs");
 
-/// A guard that always has the same value.
+/// A mutation that forces one guard (a Boolean condition) to be always true or always false.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Mutant {
     pub file: PathBuf,
@@ -24,7 +24,7 @@ pub struct Mutant {
     bytes: Range<usize>,
 }
 
-/// Both mutants of every guard in these files and directories.
+/// Returns the always-true and always-false mutants of every guard in `paths`.
 pub fn population(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
     let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
     for file in source_files(paths)? {
@@ -69,7 +69,7 @@ fn mutants_of(file: &Path) -> Result<Vec<Mutant>, Error> {
     Ok(mutants.collect())
 }
 
-/// A uniform sample, in source order.
+/// Draws a uniform random sample of `count` mutants and returns it in source order.
 pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
     let mut chosen: Vec<usize> = (0..population.len()).collect();
     chosen.shuffle(&mut SmallRng::seed_from_u64(seed));
@@ -78,7 +78,7 @@ pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
     chosen.into_iter().map(|index| population[index].clone()).collect()
 }
 
-/// Rewrites the files in place. The ID of a mutant is its index in `mutants`.
+/// Instruments the source files in place. A mutant's ID is its index in `mutants`.
 pub fn write(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
     // A wrong path must not leave the source half instrumented.
     fs::read(crate_root).map_err(Error::file(crate_root))?;
@@ -94,7 +94,7 @@ fn edit(file: &Path, change: impl FnOnce(String) -> String) -> Result<(), Error>
     fs::write(file, change(source)).map_err(Error::file(file))
 }
 
-/// Wraps each guard in a call of the switch. Line numbers stay the same.
+/// Wraps each guard in a call to `mutation_switch::guard`, without changing line numbers.
 fn wrap(mut source: String, mutants: &[(usize, &Mutant)]) -> String {
     let mut insertions = Vec::new();
     for (id, Mutant { bytes, forced, .. }) in mutants {

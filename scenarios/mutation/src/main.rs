@@ -21,21 +21,22 @@ use crate::{
     stage::Limits,
 };
 
-/// Forces guards to be always true or always false, and reports which tests notice
+/// Mutation testing: forces Boolean conditions to be always true or always false, and reports which tests fail
 #[derive(Parser)]
 enum Command {
-    /// Rewrites source files IN PLACE, so that the variable MUTANT activates one mutant. Use it in a temporary clone
+    /// Rewrites source files IN PLACE so that the MUTANT environment variable activates one mutant. Use a temporary
+    /// clone
     Instrument {
-        /// The root file of the crate, which gets the switch between mutants
+        /// The crate's root file (lib.rs or main.rs), to which the module that selects the active mutant is appended
         #[arg(long)]
         crate_root: PathBuf,
-        /// The size of the random sample
+        /// The number of mutants to sample at random
         #[arg(long)]
         mutants: usize,
         /// The seed of the random sample
         #[arg(long, default_value = "1")]
         seed: u64,
-        /// Source files and directories of that crate
+        /// The source files and directories to mutate, all in the crate of --crate-root
         #[arg(required = true)]
         paths: Vec<PathBuf>,
     },
@@ -43,10 +44,10 @@ enum Command {
     Stage {
         /// The name of the stage in the report
         name: String,
-        /// Commands that run at the same time
+        /// The number of commands to run concurrently
         #[arg(long, default_value = "1")]
         jobs: NonZeroUsize,
-        /// The most commands to try per mutant [default: all]
+        /// The maximum number of commands to try per mutant [default: all]
         #[arg(long)]
         tries: Option<NonZeroUsize>,
     },

@@ -1,4 +1,4 @@
-//! The state of an experiment, which is kept in a file between the stages, and its report.
+//! The results of a mutation testing run, which are saved to a file between stages, and their report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +25,7 @@ pub struct Results {
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Stage {
     pub name: String,
-    /// The mutants that would have changed the value of their guard in a passing command.
+    /// The IDs of the mutants that would have changed the value of their guard during a passing command.
     pub reached: BTreeSet<usize>,
     /// For each caught mutant, the command that failed.
     pub caught: BTreeMap<usize, String>,

@@ -18,9 +18,9 @@ use crate::{error::Error, results::Stage};
 const SIGKILL: i32 = 9;
 
 pub struct Limits {
-    /// Commands that run at the same time.
+    /// The number of commands to run concurrently.
     pub jobs: usize,
-    /// The most commands to try per mutant.
+    /// The maximum number of commands to try per mutant.
     pub tries: usize,
 }
 

@@ -11,7 +11,7 @@ static ACTIVE: LazyLock<Option<usize>> = LazyLock::new(|| env::var("MUTANT").ok(
 static IS_LOGGING: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
 static LOGGED: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
-/// The value of a guard: `forced` if this mutant is active, and `original` otherwise.
+/// Returns `forced` if mutant `id` is active, and the guard's `original` value otherwise.
 pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
     if forced != original && *IS_LOGGING {
         log(id);

@@ -1,4 +1,4 @@
-//! A whole experiment on a small program, whose mutants have known outcomes.
+//! End-to-end tests of the `mutation` tool on a small program whose mutants have known outcomes.
 
 use std::{
     fs,
@@ -7,7 +7,8 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-/// Exits with 0 if its first argument is a majority of the second one, and the third argument says so.
+/// Source of a test program that takes `healthy`, `size` and the expected quorum result (0 or 1), and fails if the
+/// result differs.
 const PROGRAM: &str = r#"fn main() {
     let args: Vec<u32> = std::env::args().skip(1).map(|it| it.parse().unwrap()).collect();
     let (healthy, size) = (args[0], args[1]);

@@ -1,6 +1,5 @@
-//! This build's operator, in the process of a simulated world.
-//!
-//! Owns: bringing it back after each death, and the habits of one with a planted bug.
+//! Runs this build's operator in-process in a simulated world, restarts it after each kill, and starts the background
+//! task of a planted bug.
 
 use std::sync::{
     Arc,
@@ -24,7 +23,7 @@ struct Ours {
     operator: Operator,
     net: Arc<dyn Net>,
     stays_away: Arc<AtomicBool>,
-    /// What goes on for as long as it is there.
+    /// Background tasks that restart the operator and run a planted bug. They are aborted on drop.
     _tasks: JoinSet<()>,
 }
 
@@ -41,7 +40,7 @@ pub(super) fn start(world: &World, request: &Request, wire: Arc<dyn Wire>) -> St
     Ok(Arc::new(Ours { operator, net: Arc::clone(world.net()), stays_away, _tasks: tasks }))
 }
 
-/// Starts the task of a planted bug that acts beside the operator, if the request has one.
+/// Spawns the planted bug's background task, if the request selects a bug that runs alongside the operator.
 pub(super) fn planted_tasks(world: &World, request: &Request, operator: &Operator) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     if let Some(How::Besides(slips)) = request.planted.map(|plant| plant.how) {
@@ -75,7 +74,7 @@ impl UnderTest for Ours {
 
     fn crashed(&self) -> Option<String> {
         let has_stopped = self.operator.ended() == Some(Ended::Stopped);
-        has_stopped.then(|| "the operator stopped without being asked to".to_owned())
+        has_stopped.then(|| "the operator exited unexpectedly".to_owned())
     }
 
     fn is_dead(&self) -> bool {

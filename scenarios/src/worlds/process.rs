@@ -1,8 +1,7 @@
-//! The world `process`, put together: a simulated Kubernetes in real time with real etcd in its pods.
+//! The `process` world: a simulated Kubernetes that runs in real time, with real etcd processes in its pods.
 //!
-//! Owns: the order in which the parts are made, on the enclosure's own addresses.
-//! Always holds: the API server, the operator and the user are hosts that pods could reach, each
-//! with an address of its own; what runs is the operator's own code, unmodified.
+//! Invariants: the API server, the operator and the user each have their own IP address that pods can reach. The
+//! operator's code runs unmodified.
 
 use std::{io, sync::Arc};
 
@@ -31,7 +30,8 @@ use crate::{
 /// Runs a scenario in real time on real etcd processes.
 ///
 /// # Errors
-/// When the world cannot start.
+///
+/// Fails if the world cannot start.
 pub fn run(
     enclosure: &Enclosure,
     program: &EtcdBinary,
@@ -61,24 +61,28 @@ pub fn run(
     })
 }
 
-/// Lines of the trace that are kept.
+/// The maximum number of trace lines kept in memory.
 const TRACE_LINES: usize = 1_000_000;
 
-/// A world of real processes.
+/// A running simulated Kubernetes whose pods are real etcd processes.
 struct ProcessWorld {
     world: World,
-    /// What can be broken in its pods.
+    /// Handle for injecting faults into the etcd processes.
     faults: Faults,
 }
 
 impl ProcessWorld {
-    /// Starts a world in the enclosure; one at a time. `program` is the etcd that its image has.
+    /// Starts a world in `enclosure`, which can hold only one at a time. `program` is the binary that etcd containers
+    /// run.
     async fn start(
         enclosure: &Enclosure,
         program: &EtcdBinary,
         options: WorldOptions,
     ) -> io::Result<Self> {
-        #[expect(clippy::disallowed_methods, reason = "a world in real time begins now")]
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "a real-time world starts at the wall-clock time"
+        )]
         let clock = Clock::starting_at(Timestamp::now());
         let trace = Trace::new(clock, TRACE_LINES);
         let platform = Platform {
@@ -95,8 +99,8 @@ impl ProcessWorld {
             runtime
         };
         let world = World::start(options, platform, runtime).await?;
-        let faults =
-            faults.ok_or_else(|| io::Error::other("the world made no container runtime"))?;
+        let faults = faults
+            .ok_or_else(|| io::Error::other("the world did not create a container runtime"))?;
         Ok(Self { world, faults })
     }
 }

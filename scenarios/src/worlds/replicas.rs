@@ -37,7 +37,7 @@ struct Deployment {
 
 #[derive(Default)]
 struct State {
-    /// How often each replica has been restarted.
+    /// The number of restarts of each replica.
     restarts: [u32; 2],
     is_scaled_to_zero: bool,
 }
@@ -84,7 +84,7 @@ impl Deployment {
         }
     }
 
-    /// The running replica that the Lease names.
+    /// Returns the replica that holds the Lease, if it is running.
     fn leader(&self) -> Option<&Operator> {
         let lease = self.world.with_api(|api| api.get(&LEASES, LEASE_NAMESPACE, LEASE_NAME))?;
         let holder = lease["spec"]["holderIdentity"].as_str()?;
@@ -93,7 +93,7 @@ impl Deployment {
         Some(&self.operators[replica]).filter(|operator| operator.ended().is_none())
     }
 
-    /// The replica that a fault hits: the leader, or the first one while there is none.
+    /// Returns the replica that faults target: the leader, or the first replica if there is no leader.
     fn victim(&self) -> &Operator {
         self.leader().unwrap_or(&self.operators[0])
     }
@@ -115,7 +115,7 @@ impl UnderTest for Replicas {
     fn crashed(&self) -> Option<String> {
         let has_stopped = |operator: &Operator| operator.ended() == Some(Ended::Stopped);
         let has_stopped = self.deployment.operators.iter().any(has_stopped);
-        has_stopped.then(|| "an operator replica stopped without being asked to".to_owned())
+        has_stopped.then(|| "an operator replica exited unexpectedly".to_owned())
     }
 
     fn is_dead(&self) -> bool {

@@ -1,6 +1,6 @@
-//! The world `serve`: all that `sim` has, in real time, around an operator that is a program.
+//! The `serve` world: simulated Kubernetes and etcd in real time, for an operator that runs as a separate process.
 //!
-//! Always holds: the seed decides what the world draws, not what the operator does when.
+//! Runs are not deterministic: the seed fixes the simulator's random choices, but not the operator's timing.
 
 use std::io;
 

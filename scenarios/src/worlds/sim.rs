@@ -1,7 +1,6 @@
-//! The world `sim`: simulated Kubernetes, simulated etcd, virtual time.
+//! The `sim` world: simulated Kubernetes and etcd in virtual time, with one simulation per run.
 //!
-//! Owns: one simulation per run.
-//! Always holds: the same scenario, seed and build give the same trace.
+//! Invariants: the same scenario, seed and build produce the same trace.
 
 use simulator::{
     determinism::{Simulation, SimulationOptions, simulate_with},
@@ -23,7 +22,8 @@ use crate::{
 /// Runs a scenario in virtual time.
 ///
 /// # Errors
-/// When the run would not be deterministic, or the world cannot start.
+///
+/// Fails if the run would not be deterministic or the world cannot start.
 pub fn run(request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
     let surroundings = &request.scenario.surroundings;
     let mut options = SimulationOptions::new(request.seed);

@@ -1,10 +1,8 @@
-//! What the simulator's worlds can do: `sim`, `serve`, and `process` with real etcd in its pods.
+//! Implements [`World`] on the simulated Kubernetes, for the `sim`, `serve` and `process` worlds. It works in both
+//! virtual and real time.
 //!
-//! Owns: the user's machine, the operator with what is on its wire, and how each ability is that of a simulated
-//! Kubernetes.
-//! Always holds: user and operator are on hosts of their own; only the operator's calls are counted. An operator that
-//! was killed comes back by itself; what is mended is as before.
-//! Deliberately does not know: whether the world's time is simulated.
+//! Invariants: the user and the operator run on separate hosts, and only the operator's calls are counted. A killed
+//! operator restarts automatically. Ending a fault restores the previous state.
 
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
@@ -39,17 +37,18 @@ use crate::{
     },
 };
 
-/// Between two attempts to listen where a process has just died.
+/// The delay between attempts to bind the API server's port after its process was killed.
 const PORT_IS_FREED: Duration = Duration::from_millis(1);
 
-/// An operator that runs on the wire that it was given, with its CRDs installed.
+/// The result of installing an operator's CRDs and starting it behind a call interceptor.
 pub(super) type Started = Result<Arc<dyn UnderTest>, CannotBegin>;
 
-/// Moves in and runs the scenario. The trace hash is left to the caller, who knows whether it
-/// means something.
+/// Starts the operator and the simulated user, then runs the scenario. The caller sets `trace_hash`, which is only
+/// meaningful in a deterministic world.
 ///
 /// # Errors
-/// When the operator or the user cannot start.
+///
+/// Fails if the operator or the user cannot start.
 pub async fn run(
     world: &Kubernetes,
     pods: Pods,
@@ -57,7 +56,7 @@ pub async fn run(
     request: &Request,
     tell: Tell<'_>,
 ) -> Result<Ran, CannotBegin> {
-    // Dropping the set ends its tasks with the run.
+    // Dropping the `JoinSet` aborts its tasks at the end of the run.
     let mut tasks = JoinSet::new();
     if let Some(pods) = pods.simulated().filter(|_| rolls_back_a_volume(&request.scenario)) {
         tasks.spawn(pods.take_volume_snapshots());
@@ -85,13 +84,13 @@ fn trace(world: &Kubernetes) -> Vec<String> {
     texts.collect()
 }
 
-/// One of the simulator's worlds, with a user's machine and an operator.
+/// A simulated Kubernetes with a running operator and a host for the simulated user.
 struct Simulated {
     kubernetes: Kubernetes,
     seed: Seed,
     host: HostId,
     kube: kube::Client,
-    /// The user's own calls, which nobody asks about.
+    /// Counts the user's calls, to keep them out of the operator's count. Never read.
     counter: Counter,
     operator: Arc<dyn UnderTest>,
     adapter: Option<Arc<Adapter>>,
@@ -103,14 +102,14 @@ struct Simulated {
 
 #[derive(Default)]
 struct State {
-    /// The API server stands still.
+    /// Whether the API server is paused.
     api_frozen: bool,
-    /// What is wrong with nodes, by name.
+    /// The active node faults, as pairs of node name and power state.
     nodes: Vec<(String, Power)>,
 }
 
 impl Simulated {
-    /// Starts the operator and gives the user a machine.
+    /// Starts the operator and creates a host and a Kubernetes client for the user.
     async fn move_in(
         kubernetes: Kubernetes,
         pods: Pods,
@@ -131,13 +130,15 @@ impl Simulated {
             Witness::on(under, kubernetes.clone(), inside).through(request.adapter.clone()),
         );
         let operator = start(witness.clone()).await?;
-        let host =
-            kubernetes.net().add_host("user").map_err(|error| cannot("make a user", &error))?;
+        let host = kubernetes
+            .net()
+            .add_host("user")
+            .map_err(|error| cannot("create the user's host", &error))?;
         let counter = Counter::default();
         let kube = kubernetes
             .private_kube_client(host, "user", &counter)
             .await
-            .map_err(|error| cannot("give the user an API server", &error))?;
+            .map_err(|error| cannot("create the user's Kubernetes client", &error))?;
         let (state, adapter) = (Arc::default(), request.adapter.clone());
         let seed = Seed(request.seed);
         Ok(Self {
@@ -325,7 +326,7 @@ impl World for Simulated {
     }
 }
 
-/// Of what is wrong with a node, the worst.
+/// Returns the most severe power state among the active faults on `node`.
 fn worst(state: &Mutex<State>, node: &str) -> Power {
     let state = state.lock();
     let lasts = |power: &Power| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
@@ -335,9 +336,9 @@ fn worst(state: &Mutex<State>, node: &str) -> Power {
 
 async fn start_api_server(kubernetes: Kubernetes, state: Arc<Mutex<State>>) -> Done {
     let (net, host) = (kubernetes.net(), kubernetes.api_host());
-    // Nobody can listen on a host that stands still.
+    // A paused host cannot bind a port.
     net.resume(host);
-    // The socket of a process that has just died is not free yet.
+    // The killed process may not have released the port yet.
     let mut started = kubernetes.start_api_server().await;
     for _ in 0..100 {
         if !matches!(&started, Err(error) if error.kind() == ErrorKind::AddrInUse) {

@@ -1,7 +1,7 @@
-//! What can be done to the pods of the simulator's worlds, simulated ones and real processes.
+//! Injects faults into pods, whether they are simulated or real etcd processes.
 //!
-//! Always holds: nobody is told; Kubernetes and the operator find out as they would. A pod that is gone has no fault
-//! any more.
+//! Invariants: Kubernetes and the operator are not notified and must detect a fault themselves. A fault on a deleted
+//! pod has no effect.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use simulator::net::{HostId, Net};
 use crate::process::Faults;
 use crate::world::{Done, NAMESPACE, Packets, SimPods, Strike, WorldFailed, lacks};
 
-/// How much longer packets travel on a slow network: more than a heartbeat, less than an election.
+/// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
 const SLOWER: Duration = Duration::from_millis(300);
 
-/// The pods of a world.
+/// The backend that runs a world's pods.
 #[cfg_attr(target_os = "linux", expect(clippy::large_enum_variant, reason = "a run has only one"))]
 pub enum Pods {
     Simulated(SimPods),
-    /// Each is a real etcd.
+    /// Each pod runs a real etcd process.
     #[cfg(target_os = "linux")]
     Processes(Faults),
 }
@@ -61,7 +61,7 @@ impl Pods {
         }
     }
 
-    /// Disturbs the way between a member and the other pods, and these hosts.
+    /// Drops or delays packets between the target member and both the other pods and the hosts in `others`.
     pub(super) fn disturb(&self, it: &Strike, packets: Packets, others: &[HostId]) -> Done {
         match (self, packets) {
             (Self::Simulated(pods), packets) => disturb(pods, it, packets, others),

@@ -1,6 +1,7 @@
-//! Operators that are programs: ours, and a careless one in `careless/` that has a kind of its own.
+//! Tests operators that run as separate processes: this project's operator, and a deliberately unsafe one in
+//! `careless/` with its own CRD.
 //!
-//! These run in real time. Where the system gives this user no namespaces, they say so and test nothing.
+//! These tests run in real time. They print a notice and skip if the current user cannot create Linux namespaces.
 
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
@@ -13,7 +14,7 @@ const SCENARIOS: &str = env!("CARGO_BIN_EXE_scenarios");
 const CARELESS: [&str; 4] = ["--operator", "./operator", "--adapter", "adapter.yaml"];
 const RUNS: &str = "expect 1 member within 60s\nexpect every acknowledged write is readable";
 
-/// A folder with the careless operator and `story.scenario`.
+/// A temporary directory with the deliberately unsafe test operator and a `story.scenario` file.
 struct Checkout(TempDir);
 
 impl Checkout {
@@ -36,7 +37,8 @@ impl Checkout {
         fs::write(&path, fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
     }
 
-    /// Whether it could be tried here.
+    /// Runs `scenarios` and asserts its exit code and output. Returns `false` if the test was skipped because
+    /// namespaces or busybox are unavailable.
     fn expect(&self, words: &[&[&str]], code: i32, says: &[&str]) -> bool {
         let ran =
             Command::new(SCENARIOS).args(words.concat()).current_dir(&self.0).output().unwrap();

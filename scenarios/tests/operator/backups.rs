@@ -1,4 +1,4 @@
-//! Making backups in a whole simulated world, whatever breaks meanwhile.
+//! Tests backups in a simulated world, with failing pods and stores.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ pub fn store() -> Value {
     json!({"volume": {"claimName": "backups"}})
 }
 
-/// A cluster with a volume for its backups, and one key.
+/// Creates a PVC for backups and a cluster, waits until the cluster is ready, and writes the key `kept`.
 pub async fn begin(stage: &Stage, size: u32, more: Value) {
     let claim: PersistentVolumeClaim = serde_json::from_value(json!({
         "metadata": {"name": "backups"},
@@ -75,7 +75,7 @@ pub async fn until_complete(stage: &Stage, name: &str) -> EtcdBackupStatus {
     status_of(stage, name).await
 }
 
-/// What is on the volume that backups are stored on.
+/// Returns the files on the backup volume.
 pub async fn stored(stage: &Stage) -> Arc<InMemory> {
     let claims = stage.objects::<PersistentVolumeClaim>();
     let claim = claims.get("backups").await.expect("an answer");
@@ -156,8 +156,8 @@ fn the_condition_turns_by_itself_when_no_backup_succeeds() {
             .unwrap();
         assert_eq!(kept.len(), 4, "two backups of two files: {kept:?}");
         let listed = stage.all::<EtcdBackup>().await;
-        assert_eq!(listed.len(), 2, "they go with what they stand for");
-        // From now on no pod can be made.
+        assert_eq!(listed.len(), 2, "an EtcdBackup is deleted with its files");
+        // From here on, no new pod can pull its image.
         stage.sim.pods.set_registry_away(true);
         sleep(Duration::from_secs(70 * 60)).await;
         assert_eq!(backed_up().await.0, "True");
@@ -218,7 +218,7 @@ fn a_backup_may_have_any_name() {
     let run = simulate(37, async |simulation| {
         let stage = Stage::set(&simulation).await;
         begin(&stage, 3, json!({})).await;
-        // Like the cluster, whose members are pods with this name and a number.
+        // The cluster has the same name, and its member pods are named `demo-<ordinal>`.
         ask_for_backup(&stage, "demo").await;
         until_complete(&stage, "demo").await;
         ask_for_backup(&stage, "latest").await;
@@ -234,7 +234,7 @@ fn a_backup_may_have_any_name() {
     run.expect("a simulation");
 }
 
-/// A cluster whose backups go to a bucket.
+/// Starts a simulated S3 server and creates a cluster that stores its backups there.
 pub async fn with_bucket(stage: &Stage, size: u32, fields: Value) -> S3 {
     let net = stage.sim.world.net();
     let store = S3::new("backups", *stage.sim.world.clock());
@@ -269,7 +269,7 @@ fn nothing_half_counts_for_a_backup_whatever_is_wrong_with_the_store() {
             let stage = Stage::set(&simulation).await;
             let store = with_bucket(&stage, 1, json!({})).await;
             store.set_trouble(trouble);
-            // Where the cluster has its backups.
+            // Without `store`, the backup uses the cluster's store.
             create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
             sleep(Duration::from_secs(8 * 60)).await;
             let status = status_of(&stage, "b").await;
@@ -314,7 +314,7 @@ fn a_store_that_is_away_for_minutes_costs_neither_a_backup_nor_a_restore() {
         let first = pod().await.and_then(|it| it.metadata.uid);
         away(Duration::from_secs(60)).await;
         let same = pod().await.and_then(|it| it.metadata.uid);
-        assert!(same.is_none() || same == first, "another pod began anew");
+        assert!(same.is_none() || same == first, "the restore pod was recreated");
         stage.until_settled(1).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
     });
@@ -331,7 +331,7 @@ fn a_bucket_that_asks_for_checksums_and_encryption_gets_them() {
         store.bucket().set_rules(&rules);
         create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
         until_complete(&stage, "b").await;
-        // Whoever has not said so hears which field helps.
+        // If the required field is not set, the status message names it.
         for (rule, field) in rules.into_iter().zip(["checksums: true", "serverSideEncryption"]) {
             store.bucket().set_rules(&[rule]);
             let name = format!("without-{}", field.len());

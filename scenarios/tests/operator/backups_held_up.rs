@@ -1,4 +1,4 @@
-//! Backups that somebody holds up: a quota, a full cluster, a tool that deletes what is not in git.
+//! Tests backups that are blocked by a ResourceQuota, unschedulable nodes or GitOps pruning.
 
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ fn a_quota_is_told_and_its_end_lets_no_herd_go() {
         let deleted = quotas.delete("full", &DeleteParams::default()).await;
         deleted.expect("it was there");
         let all = async || {
-            assert!(pods_at_work(&stage).await <= 1, "one after the other");
+            assert!(pods_at_work(&stage).await <= 1, "backups must run one at a time");
             let mut complete = true;
             for name in NAMES {
                 complete &= status_of(&stage, name).await.phase == BackupPhase::Completed;
@@ -65,7 +65,7 @@ fn a_quota_is_told_and_its_end_lets_no_herd_go() {
             complete
         };
         stage.until("backed up", all).await;
-        // One that is refused for good comes to an end.
+        // A backup whose pod is always rejected eventually fails.
         let made = quotas.create(&PostParams::default(), &quota).await;
         made.expect("a quota");
         sleep(Duration::from_secs(5)).await;
@@ -121,7 +121,7 @@ fn a_full_cluster_leaves_no_pile_of_backups() {
         let waiting =
             waiting.iter().filter(|it| !it.status.as_ref().is_some_and(|it| it.phase.is_final()));
         let waiting = waiting.count();
-        assert!(waiting <= 7, "{waiting} wait: more than an hour's");
+        assert!(waiting <= 7, "{waiting} backups are pending, more than one hour of the schedule");
         cordon(false).await;
         let fresh = async || stage.condition("BackedUp").await.1 == "Fresh";
         long_until(&stage, "backed up", fresh).await;

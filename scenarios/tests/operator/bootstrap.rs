@@ -1,4 +1,4 @@
-//! Bootstrap: seed pods create the data directories, and members can never do so.
+//! Tests cluster bootstrap: seed pods create the data directories, and members never do.
 
 use std::time::Duration;
 
@@ -130,7 +130,7 @@ fn required_anti_affinity_holds_and_a_majority_starts_without_the_rest() {
             stage.until("three members", async || stage.status().await["readyReplicas"] == 3).await;
             stage.put(0, "key", "value").await;
             let is_told = async || stage.status().await.to_string().contains("Unschedulable");
-            stage.until("the fourth member's trouble", is_told).await;
+            stage.until("the fourth member is reported as unschedulable", is_told).await;
         })
         .expect("the simulation ends");
     }

@@ -1,4 +1,4 @@
-//! Certificates that a user brings, also wrong ones.
+//! Tests user-provided certificates, including invalid ones.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ use tokio::time::{Instant, sleep};
 use crate::stage::Stage;
 
 impl Stage {
-    /// Stores a certificate for this name in the Secret `own`, as cert-manager writes it; tells with what somebody else
-    /// connects who has one of the same authority.
+    /// Writes a certificate for `name` to the Secret `own`, in cert-manager's format. Returns a TLS client that has
+    /// another certificate from the same CA.
     async fn bring_certificate(&self, name: &str) -> TlsClient {
         let (now, names) = (self.sim.world.clock().now(), [name.to_owned()]);
         let signers = Signers::new("corp", now).expect("authorities");
@@ -43,7 +43,7 @@ impl Stage {
         let mut secret = Secret { data: Some(BTreeMap::from(data)), ..Secret::default() };
         secret.metadata.name = Some("own".to_owned());
         let secrets: Api<Secret> = Api::default_namespaced(self.user.clone());
-        // There is none at first.
+        // The Secret does not exist on the first call.
         let _ = secrets.delete("own", &DeleteParams::default()).await;
         let stored = secrets.create(&PostParams::default(), &secret).await;
         stored.expect("a Secret");
@@ -51,7 +51,7 @@ impl Stage {
     }
 
     async fn lets_in(&self, client: &TlsClient) -> bool {
-        // It is being restarted.
+        // The pod is restarting.
         let Some(host) = self.sim.pods.host_of("default", "demo-0") else {
             return false;
         };
@@ -110,7 +110,7 @@ fn a_cluster_goes_on_while_the_certificate_that_it_is_to_have_is_none() {
             assert!(tls.not_after.is_some() && tls.trusts.is_some());
         }
 
-        // What is in use stays when what is to come after it is none.
+        // Members keep their current certificate if its replacement is invalid.
         stage.bring_certificate("etcd.example.org").await;
         stage.scale(5).await;
         stage.until_ready(5).await;
@@ -140,10 +140,10 @@ fn whoever_gets_a_certificate_of_the_members_authority_comes_as_a_client_only_wh
         stage.edit(trusted(json!(true))).await;
         let began = Instant::now();
         while !stage.lets_in(&stranger).await {
-            assert!(began.elapsed().as_secs() < 120, "never let in");
+            assert!(began.elapsed().as_secs() < 120, "the client was never accepted");
             sleep(std::time::Duration::from_secs(1)).await;
         }
-        // As in a cluster of an earlier release, which had nothing to say about it.
+        // Unset, as in a cluster created by a release that did not have this field.
         stage.edit(trusted(Value::Null)).await;
         let told = "whoever has a certificate by CN=corp-ca-";
         stage.until_certificates("True", told).await;

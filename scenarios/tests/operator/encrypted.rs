@@ -1,4 +1,4 @@
-//! Backups that are compressed, and encrypted for keys of the user, in a whole simulated world.
+//! Tests compressed and age-encrypted backups in a simulated world.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -28,7 +28,7 @@ use crate::{
 struct Key(age::x25519::Identity);
 
 impl Key {
-    #[expect(deprecated, reason = "it is the usual kind")]
+    #[expect(deprecated, reason = "X25519 is the most common age key type")]
     fn new() -> Self {
         Self(age::x25519::Identity::generate())
     }
@@ -41,14 +41,14 @@ impl Key {
         format!("# public key: {}\r\n{}\r\n", self.public(), self.0.to_string().expose_secret())
     }
 
-    /// The spec of a cluster whose backups are for this key.
+    /// Returns a cluster spec that encrypts backups to this key.
     fn spec(&self) -> Value {
         let encryption = json!({"recipients": [self.public()]});
         json!({"backup": {"store": store(), "compression": "Zstd", "encryption": encryption}})
     }
 }
 
-/// The Secret `keys` has these, in one file.
+/// Writes these private keys to one entry of the Secret `keys`.
 async fn hand_over(stage: &Stage, keys: &[&Key]) {
     let file: String = keys.iter().map(|it| it.file()).collect();
     let secret = Patch::Apply(json!({
@@ -66,7 +66,7 @@ async fn name_keys(stage: &Stage) {
     stage.edit(json!({"backup": {"identitySecretRef": {"name": "keys"}}})).await;
 }
 
-/// What the store has with this ending.
+/// Returns the files in the backup store whose names end in `ending`.
 async fn files(stage: &Stage, ending: &str) -> BTreeMap<String, Bytes> {
     let (store, mut found) = (stored(stage).await, BTreeMap::new());
     let all: Vec<_> = store.list(None).try_collect().await.expect("a list");
@@ -93,7 +93,8 @@ async fn begin_with_log(stage: &Stage) {
     until_told(stage, "every write is stored").await;
 }
 
-/// Writes once the follower goes by this spec, and waits until that is stored.
+/// Applies `spec`, waits for the log archiver to pick it up, writes `value` and waits until it is archived. Returns the
+/// etcd revision.
 async fn write_with(stage: &Stage, spec: Value, value: &str) -> i64 {
     stage.edit(spec).await;
     sleep(Duration::from_secs(20)).await;
@@ -106,7 +107,7 @@ async fn write_with(stage: &Stage, spec: Value, value: &str) -> i64 {
 fn a_new_cluster_begins_with_an_encrypted_backup_however_that_is_named() {
     simulate(91, async |simulation| {
         let (stage, key) = (Stage::set(&simulation).await, Key::new());
-        // The EtcdBackup names its store itself.
+        // The EtcdBackup specifies its own store.
         begin_with_backup(&stage, 1, key.spec()).await;
         let (file, content) = files(&stage, ".db.zst.age").await.pop_first().unwrap();
         let snapshot = zstd::decode_all(&age::decrypt(&key.0, &content).unwrap()[..]).unwrap();
@@ -174,7 +175,7 @@ fn nobody_is_stopped_for_a_backup_that_no_key_opens() {
             until_replaced(&stage, &id).await;
             assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
             let made = stage.all::<EtcdBackup>().await;
-            assert!(made.len() > 1, "one is of what was there");
+            assert!(made.len() > 1, "a pre-restore backup was taken");
             assert_eq!(files(&stage, ".age").await.len(), made.len());
         })
         .unwrap();
@@ -194,7 +195,11 @@ fn a_log_goes_on_while_keys_come_change_and_go() {
         let text = zstd::decode_all(&age::decrypt(&new.0, &last).unwrap()[..]).unwrap();
         assert!(String::from_utf8(text).unwrap().contains(r#""value":"bmV3""#));
         let moment = write_with(&stage, json!({"backup": {"encryption": null}}), "open").await;
-        assert_eq!(stage.all::<EtcdBackup>().await.len(), 1, "no follower needed another");
+        assert_eq!(
+            stage.all::<EtcdBackup>().await.len(),
+            1,
+            "the log archiver needed no further full backup"
+        );
         stage.put(0, "kept", "mistake").await;
 
         let pod = first_pod(&stage).await;

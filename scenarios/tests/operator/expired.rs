@@ -1,4 +1,4 @@
-//! Every certificate ends while no operator is there.
+//! Tests recovery after all certificates expire while the operator is down.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ impl Stage {
         written.expect("written");
     }
 
-    /// What the members and clients have, as if it had been signed more than a year ago.
+    /// Replaces the member and client certificates with expired ones, issued 370 days ago.
     async fn age_all_certificates(&self) {
         let authority = self.secret("demo-ca").await;
         let both = |current, next| Authorities {
@@ -76,7 +76,7 @@ impl Stage {
         self.store("demo-client-tls", &[("tls", &old.user)]).await;
     }
 
-    /// Whether an application is served that has just read its Secret.
+    /// Whether a client that uses the current contents of the client Secret can write a key.
     async fn is_served(&self) -> bool {
         let secret = self.secret("demo-client-tls").await;
         let (name, authorities) =
@@ -110,7 +110,7 @@ fn an_operator_that_comes_back_after_a_year_lets_everybody_in_again() {
 
         operator.kill(Death::Process);
         stage.age_all_certificates().await;
-        // Until the kubelets have brought all files up to date.
+        // Wait for the kubelets to refresh the mounted Secrets.
         sleep(Duration::from_secs(180)).await;
         assert!(!stage.is_served().await);
 

@@ -1,4 +1,4 @@
-//! `operator explain` beside the operator: it names the same next step.
+//! Tests that `operator explain` reports the same next step as the running operator.
 
 use k8s_openapi::api::core::v1::Service;
 use kube::{Api, api::PostParams};
@@ -13,7 +13,7 @@ async fn explained(operator: &Operator) -> Explanation {
     explained.expect("an explanation")
 }
 
-/// Whether the operator tells this reason in one of its conditions.
+/// Whether any condition in `status` has this reason.
 fn tells(status: &Value, reason: &str) -> bool {
     let mut conditions = status["conditions"].as_array().into_iter().flatten();
     conditions.any(|it| it["reason"] == reason)

@@ -1,4 +1,4 @@
-//! An operator whose calls are never answered, while members go.
+//! Tests that the status reflects lost members while the operator's calls hang.
 
 use std::{
     sync::{
@@ -21,7 +21,8 @@ use super::stage::{Stage, options};
 
 const HOURS: Duration = Duration::from_secs(7200);
 
-/// Loses calls from some moment on: those to members, or nearly all.
+/// Once enabled, hangs all etcd calls, and optionally all Kubernetes calls except watches, status writes and Lease
+/// calls.
 struct Loses {
     from_now_on: AtomicBool,
     kubernetes_too: bool,
@@ -43,7 +44,7 @@ impl Wire for Loses {
 }
 
 impl Stage {
-    /// Takes two members of three, with their volumes, as `kubectl delete pvc,pod` does.
+    /// Deletes the pods and PVCs of two of the three members, like `kubectl delete pvc,pod`.
     async fn lose_two(&self) {
         let params = DeleteParams::default();
         let claims: Api<PersistentVolumeClaim> = Api::default_namespaced(self.user.clone());

@@ -1,4 +1,4 @@
-//! A cluster whose certificate cert-manager has signed.
+//! Tests a cluster whose server certificate is issued by cert-manager.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
@@ -11,7 +11,7 @@ use simulator::determinism::simulate;
 
 use crate::one_cluster::Stage;
 
-/// An issuer with an authority of the company's own.
+/// Creates the cert-manager Issuer `company`, backed by a private CA.
 async fn create_issuer(stage: &Stage) {
     let signers = Signers::new("company", stage.sim.world.clock().now()).expect("authorities");
     let authority = signers.clients.current;
@@ -40,13 +40,13 @@ fn a_new_cluster_waits_for_its_certificate_and_says_for_whom() {
             status == "False" && because == reason && message.contains(wanted)
         };
         stage
-            .until("cert-manager to be missed", || {
+            .until("cert-manager is reported as missing", || {
                 says("cert-manager is not installed", "InvalidSpec")
             })
             .await;
         stage.sim.world.install_cert_manager().expect("installed");
         stage
-            .until("the issuer to be missed", || {
+            .until("the Issuer is reported as missing", || {
                 says("for Issuer company yet", "CertificateAwaited")
             })
             .await;
@@ -56,7 +56,7 @@ fn a_new_cluster_waits_for_its_certificate_and_says_for_whom() {
         let signed = stage.objects::<Secret>().get("demo-server-tls").await;
         let signed = signed.expect("a Secret").data.expect("data");
         assert_eq!(shown.data.expect("data")["tls.crt"], signed["tls.crt"]);
-        // Vault signs nothing else.
+        // Vault only signs requests that have a common name.
         let kind = GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate");
         let kind = ApiResource::from_gvk(&kind);
         let asked: Api<DynamicObject> = Api::default_namespaced_with(stage.user.clone(), &kind);

@@ -1,4 +1,4 @@
-//! The volumes of a deleted cluster, and the one command that has a new one go on with them, in a whole simulated world.
+//! Tests that a new cluster adopts the retained volumes of a deleted one after the `use-volumes` approval.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn spec(size: u32, more: &Value) -> Value {
     spec
 }
 
-/// A cluster of three with one key, deleted by mistake and made anew of the same manifest.
+/// Creates a three-member cluster, writes one key and deletes the cluster, which retains its volumes.
 async fn delete_by_mistake(stage: &Stage, more: &Value) {
     stage.create_with(spec(3, more)).await;
     stage.until_settled(3).await;
@@ -29,7 +29,7 @@ async fn delete_by_mistake(stage: &Stage, more: &Value) {
         let claims = stage.all::<PersistentVolumeClaim>().await;
         claims.iter().all(|it| it.annotations().contains_key("etcd.etcd.io/member"))
     };
-    stage.until("noted down at the claims", noted).await;
+    stage.until("the PVCs have member annotations", noted).await;
     delete(stage).await;
 }
 
@@ -40,7 +40,7 @@ async fn delete(stage: &Stage) {
     stage.until("gone", gone).await;
 }
 
-/// The value that the condition has for this annotation.
+/// Waits for `EarlierClusterKept` and returns the value that its message suggests for `annotation`.
 async fn offered(stage: &Stage, annotation: &str) -> String {
     let refused = async || stage.condition("Degraded").await.1 == "EarlierClusterKept";
     stage.until("refused", refused).await;
@@ -59,13 +59,13 @@ fn a_cluster_that_was_deleted_by_mistake_goes_on_with_all_it_had() {
             stage.create_with(spec(3, &more)).await;
             let word = offered(&stage, USE_VOLUMES).await;
             sleep(Duration::from_secs(30)).await;
-            assert!(stage.all::<Pod>().await.is_empty(), "nobody has said so yet");
+            assert!(stage.all::<Pod>().await.is_empty(), "no pod may start before the approval");
             let began = Instant::now();
             stage.annotate(USE_VOLUMES, &word).await;
             stage.until_settled(3).await;
             assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
             assert_eq!(stage.get(2, "kept").await.as_deref(), Some("october"));
-            // From here on it is like any other, whatever becomes of the word.
+            // From here on the cluster behaves like any other, even without the annotation.
             stage.patch(json!({"metadata": {"annotations": {USE_VOLUMES: null}}})).await;
             stage.delete_pod_and_volume(1).await;
             stage.until_settled(3).await;
@@ -116,7 +116,7 @@ fn each_accident_needs_a_word_of_its_own_and_a_restore_comes_before_an_old_one()
         let mut used = String::new();
         for accident in ["the first", "the second"] {
             stage.create_with(spec(3, &json!({}))).await;
-            // Git still has the one of last time.
+            // Git still has the annotation value from the previous deletion.
             stage.annotate(USE_VOLUMES, &used).await;
             let word = offered(&stage, USE_VOLUMES).await;
             assert_ne!(word, used, "{accident}");
@@ -126,7 +126,7 @@ fn each_accident_needs_a_word_of_its_own_and_a_restore_comes_before_an_old_one()
             used = word;
             delete(&stage).await;
         }
-        // Whoever has begun empty by mistake is still told of all that there is.
+        // After starting empty by mistake, the user is still offered the older volumes.
         stage.create_with(spec(1, &json!({}))).await;
         let first = offered(&stage, "etcd.etcd.io/start-empty").await;
         stage.annotate("etcd.etcd.io/start-empty", &first).await;

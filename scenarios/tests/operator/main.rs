@@ -1,6 +1,6 @@
-//! The operator in a whole simulated world: what its users see, and what it does when things break.
+//! Integration tests of the operator in a simulated world: user-visible behaviour and failure handling.
 //!
-//! One program, so that it is linked once. `stage` and `one_cluster` are the worlds that the tests begin with.
+//! The tests share one binary to save link time. `stage` and `one_cluster` hold the fixtures.
 
 mod backups;
 mod backups_held_up;

@@ -1,4 +1,4 @@
-//! Who may open connections to members.
+//! Tests which connections to members `spec.networkPolicy` allows.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::one_cluster::Stage;
 
-/// Ports of the first member that a stranger gets an answer at.
+/// Returns the ports of the first member that an unrelated host can connect to.
 async fn open_ports(stage: &Stage) -> Vec<u16> {
     let world = &stage.sim.world;
     let pods: Api<Pod> = Api::default_namespaced(stage.user.clone());

@@ -1,4 +1,4 @@
-//! What people do on ordinary days, and take back, in a whole simulated world.
+//! Tests routine user edits and mistakes, and reverting them, in a simulated world.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::one_cluster::{IMAGE_VERSION, Stage};
 
-/// Somebody deletes a claim; it stays for as long as its pod runs.
+/// Deletes a member's PVC, which stays in `Terminating` while its pod runs.
 async fn delete_claim(stage: &Stage, ordinal: u32) {
     let claim = stage.claim_of(ordinal).await;
     let claims = stage.objects::<PersistentVolumeClaim>();
@@ -62,12 +62,12 @@ fn an_image_of_another_version_hides_no_outage() {
         stage.create_with(spec).await;
         stage.until_settled(3).await;
         let before = pods(&stage).await;
-        // The tag was forgotten.
+        // The user changes `spec.version` but forgets the image tag.
         stage.edit(json!({"version": "3.5.26"})).await;
         let refused = async || stage.condition("Ready").await.1 == "InvalidSpec";
         stage.until("refused", refused).await;
         assert!(stage.condition("Ready").await.2.contains("the tag"));
-        assert_eq!(pods(&stage).await, before, "nobody is restarted for it");
+        assert_eq!(pods(&stage).await, before, "no member may be restarted");
         stage.delete_pod_and_volume(1).await;
         let degraded = async || stage.status().await["readyReplicas"] == 2;
         stage.until("told", degraded).await;
@@ -128,7 +128,7 @@ fn a_cluster_shrinks_although_a_claim_was_deleted_before() {
         stage.until_settled(3).await;
         stage.put(0, "precious", "data").await;
         delete_claim(&stage, 0).await;
-        // While the one that is to take its place has yet to start.
+        // Scale down before the replacement member has started.
         let joins = async || stage.all::<Pod>().await.len() == 4;
         stage.until("replaced", joins).await;
         stage.scale(1).await;

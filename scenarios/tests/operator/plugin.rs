@@ -1,4 +1,4 @@
-//! `kubectl etcd` beside the operator: what it tells is so, and what it asks for is done.
+//! Tests the `kubectl etcd` plugin against a running operator: its output is correct and its requests take effect.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::DeleteParams};
@@ -37,13 +37,13 @@ fn volumes_of_a_deleted_cluster_are_used_again_with_one_word() {
             let claims = stage.all::<k8s_openapi::api::core::v1::PersistentVolumeClaim>().await;
             claims.iter().all(|it| it.annotations().contains_key("etcd.etcd.io/member"))
         };
-        stage.until("noted down at the claims", noted).await;
+        stage.until("the PVCs have member annotations", noted).await;
         stage.clusters().delete("demo", &DeleteParams::default()).await.expect("it was there");
         stage.until("gone", async || stage.all::<Pod>().await.is_empty()).await;
         stage.create_with(spec()).await;
 
         let offers = async || approve::offers(&typed(&stage).await).len() == 2;
-        stage.until("both words are offered", offers).await;
+        stage.until("both approvals are offered", offers).await;
         let told = status::one(&session, "demo").await.expect("a status");
         assert!(told.contains("EarlierClusterKept (Degraded is True for"), "{told}");
         assert!(told.contains("more: kubectl etcd manual EarlierClusterKept"), "{told}");
@@ -82,7 +82,9 @@ fn a_backup_is_made_and_put_back_in_place() {
 
         let sure = |_: &str| true;
         restore::restore(&session, "demo", "nonsense", sure).await.expect_err("there is none");
-        restore::restore(&session, "demo", &name, |_| false).await.expect_err("nobody is sure");
+        restore::restore(&session, "demo", &name, |_| false)
+            .await
+            .expect_err("the user did not confirm");
         restore::restore(&session, "demo", &name, sure).await.expect("it is complete");
         let back = async || stage.get(0, "kept").await.as_deref() == Some("yes");
         stage.until("the backup is back", back).await;
@@ -111,12 +113,12 @@ fn a_member_restarts_on_demand_but_not_while_the_cluster_is_paused() {
         assert!(unknown.contains("it has demo-0, demo-1, demo-2"), "{unknown}");
         hands_off::restart(&session, "demo", Some("1")).await.expect("it is written");
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
-        assert_eq!(uid("demo-1").await, first, "it is left alone");
+        assert_eq!(uid("demo-1").await, first, "no restart while paused");
 
         hands_off::resume(&session, "demo").await.expect("it is written");
         stage.until("restarted", async || uid("demo-1").await != first).await;
         stage.until_settled(3).await;
-        assert_eq!(uid("demo-2").await, second, "nobody asked for that");
+        assert_eq!(uid("demo-2").await, second, "only the requested member restarts");
     })
     .expect("a simulation");
 }
@@ -132,7 +134,7 @@ fn a_fenced_member_stands_still_while_the_others_serve() {
         let says = async |words: &str| stage.condition("Degraded").await.2.contains(words);
         stage.until("stopped", async || says("demo-1 is stopped, since").await).await;
         stage.put(0, "kept", "meanwhile").await;
-        // A node is drained: the successor of its pod stands still as well.
+        // As in a node drain: the replacement pod stays fenced too.
         let delete = stage.objects::<Pod>().delete("demo-1", &DeleteParams::default()).await;
         delete.expect("it was there");
         tokio::time::sleep(std::time::Duration::from_secs(600)).await;

@@ -1,4 +1,4 @@
-//! Clusters that begin with a backup, go back to one, and prove one, in a whole simulated world.
+//! Tests restores into a new cluster, in-place restores and drills (restore tests) in a simulated world.
 
 use std::{
     sync::{
@@ -40,7 +40,7 @@ pub async fn revision(stage: &Stage) -> i64 {
     answer.header().expect("a header").revision()
 }
 
-/// Changes one byte of a backup in its store.
+/// Flips one bit of the backup's snapshot file. A second call undoes it.
 async fn damage(stage: &Stage, backup: &str) {
     let files = stored(stage).await;
     let listed = files.list_with_delimiter(None).await.expect("an answer");
@@ -53,7 +53,7 @@ async fn damage(stage: &Stage, backup: &str) {
     files.put(&path, PutPayload::from(bytes)).await.expect("an answer");
 }
 
-/// Waits for hours, if need be.
+/// Polls `holds` every 20 seconds, and panics after about 5.5 hours of virtual time.
 pub async fn long_until(stage: &Stage, what: &str, holds: impl AsyncFn() -> bool) {
     for _ in 0..1000 {
         if holds().await {
@@ -68,14 +68,14 @@ pub async fn drilled(stage: &Stage) -> Value {
     stage.status().await["backup"]["drill"].clone()
 }
 
-/// A cluster with a backup called `b`.
+/// Creates a cluster and waits for a completed backup named `b`.
 pub async fn begin_with_backup(stage: &Stage, size: u32, more: Value) {
     begin(stage, size, more).await;
     ask_for_backup(stage, "b").await;
     until_complete(stage, "b").await;
 }
 
-/// How the first drill went.
+/// Waits until a drill has ended and returns `status.backup.drill`.
 pub async fn until_drilled(stage: &Stage) -> Value {
     let ended = async || drilled(stage).await["ended"].is_string();
     long_until(stage, "drilled", ended).await;
@@ -89,7 +89,7 @@ pub async fn restore_in_place(stage: &Stage, backup: &str) -> String {
     id
 }
 
-/// Another cluster serves in the place of this one.
+/// Waits until the cluster ID differs from `earlier`.
 pub async fn until_replaced(stage: &Stage, earlier: &str) {
     let other = async || stage.status().await["clusterID"] != earlier;
     stage.until("restored", other).await;
@@ -110,7 +110,7 @@ fn a_cluster_begins_with_the_backup_of_one_that_is_gone() {
         stage.until_settled(3).await;
         assert_eq!(stage.get(2, "kept").await.as_deref(), Some("yes"));
         assert_eq!(stage.get(2, "later").await, None);
-        assert!(revision(&stage).await > before + 1, "a watcher would see it go back");
+        assert!(revision(&stage).await > before + 1, "the revision must not decrease");
     })
     .unwrap();
 }
@@ -186,7 +186,7 @@ fn a_drill_proves_the_latest_backup_and_leaves_nothing_behind() {
         let two = async || stage.all::<PersistentVolumeClaim>().await.len() == 2;
         long_until(&stage, "without its volume", two).await;
         assert_eq!(stage.condition("BackedUp").await.1, "Fresh");
-        // The file is sound, and what is in it is not what the cluster had.
+        // The file is intact, but its hash no longer matches the recorded one.
         let params = PatchParams::default();
         let other = Patch::Merge(json!({"status": {"hash": 7}}));
         let wrong = async || {
@@ -203,7 +203,7 @@ fn a_drill_proves_the_latest_backup_and_leaves_nothing_behind() {
     .unwrap();
 }
 
-/// Has no time for new EtcdClusters, often enough that nobody is patient within one call.
+/// Rejects the first 20 EtcdCluster creations with 503, more than the client retries in one call.
 struct Busy(AtomicU32);
 
 impl Wire for Busy {
@@ -276,7 +276,7 @@ fn a_cluster_goes_back_to_a_backup_and_can_come_back_again() {
         until_replaced(&stage, &earlier).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(2, "kept").await.as_deref(), Some("yes"));
-        assert!(revision(&stage).await > before, "a watcher would see it go back");
+        assert!(revision(&stage).await > before, "the revision must not decrease");
         let all = stage.all::<EtcdBackup>().await;
         let first = all.iter().find(|it| it.name_any() != "b").unwrap();
         assert!(first.status.as_ref().unwrap().revision >= Some(before));
@@ -374,7 +374,7 @@ fn a_cluster_that_makes_room_for_a_damaged_backup_starts_again_as_it_was() {
         let told =
             async || stage.condition("Degraded").await.2.contains("no EtcdBackup named none");
         stage.until("refused", told).await;
-        assert_eq!(stage.members().await, Some(3), "nobody stops for it");
+        assert_eq!(stage.members().await, Some(3), "no member may be stopped");
         ask_for_backup(&stage, "b").await;
         until_complete(&stage, "b").await;
         damage(&stage, "b").await;
@@ -414,7 +414,7 @@ fn a_member_that_comes_back_after_a_restore_finds_no_way_in() {
     .unwrap();
 }
 
-/// The backup has the history since the last compaction, so it leads to each revision in it.
+/// A backup contains the history since the last compaction, so any revision in that range can be restored.
 #[test]
 fn a_cluster_goes_back_to_a_moment_in_place() {
     simulate(86, async |simulation| {
@@ -443,7 +443,7 @@ fn the_backup_of_a_drill_stays_until_the_drill_is_over() {
         begin(&stage, 1, json!({"backup": options})).await;
         let last = async || stage.status().await["backup"]["last"].as_str().map(str::to_owned);
         long_until(&stage, "backed up", async || last().await.is_some()).await;
-        // With a byte that is wrong for a while, the drill outlasts the next backup.
+        // Corrupt the backup temporarily, so that the drill is still running when the next backup completes.
         let proven = last().await.unwrap();
         damage(&stage, &proven).await;
         stage.edit(json!({"backup": {"drill": "*/2 * * * *"}})).await;

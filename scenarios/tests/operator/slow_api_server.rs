@@ -1,4 +1,4 @@
-//! An API server that takes its time, or loses a connection without a word.
+//! Tests the operator against an API server that is slow or silently drops connections.
 
 use std::{
     sync::{
@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::stage::{Stage, options};
 
-/// Every answer takes this long.
+/// Delays every Kubernetes API call by the given duration.
 struct Slow(Duration);
 
 impl Wire for Slow {
@@ -55,7 +55,7 @@ fn an_operator_leads_and_scales_though_each_answer_takes_more_than_a_second() {
     .expect("a simulation");
 }
 
-/// One read of a cluster is never answered, as on a connection whose other end has lost its power.
+/// Hangs the first read of the EtcdCluster, like a connection whose peer lost power.
 struct LosesOne(AtomicBool);
 
 impl Wire for LosesOne {
@@ -79,13 +79,13 @@ fn a_request_that_nobody_answers_holds_its_cluster_up_for_seconds_and_not_for_an
         let began = Instant::now();
         stage.create("demo", 1).await;
         stage.until_ready(1).await;
-        assert!(wire.0.load(Ordering::Relaxed), "nothing was lost");
+        assert!(wire.0.load(Ordering::Relaxed), "no request was intercepted");
         assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
     })
     .expect("a simulation");
 }
 
-/// The next watch of the members' pods never begins: its connection leads nowhere any more.
+/// Once enabled, hangs the next watch request for member pods, like a dead connection.
 struct LosesAWatch(AtomicBool);
 
 impl Wire for LosesAWatch {

@@ -1,4 +1,4 @@
-//! What is in backups, and what comes out of them, in a whole simulated world.
+//! Tests the contents of backups and of restored clusters in a simulated world.
 
 use etcd_client::WatchOptions;
 use kube::{
@@ -23,7 +23,7 @@ async fn revision(stage: &Stage) -> i64 {
     answer.header().expect("a header").revision()
 }
 
-/// What a watch hears that goes on behind what it has seen.
+/// Whether a watch that resumes after revision `seen` is cancelled as compacted, which forces the client to relist.
 async fn is_told_to_read_anew(stage: &Stage, seen: i64) -> bool {
     let mut client = stage.etcd(0).await.expect("a member");
     let next = WatchOptions::new().with_start_revision(seen + 1);
@@ -83,7 +83,7 @@ fn however_often_one_backup_is_restored_no_watch_falls_silent() {
     run.expect("a simulation");
 }
 
-/// An EtcdBackup as it comes back from a copy of its namespace: without a status.
+/// Recreates an EtcdBackup without its status, as a restore of the namespace would.
 async fn come_back(stage: &Stage, backup: EtcdBackup) {
     let mut copy = EtcdBackup::new(&backup.name_any(), backup.spec);
     copy.metadata.annotations = backup.metadata.annotations;
@@ -109,7 +109,7 @@ fn an_etcdbackup_that_comes_back_stands_for_what_it_stood_for() {
         come_back(&stage, copy).await;
         let found = until_complete(&stage, "b").await;
         assert_eq!((found.revision, found.cluster), (made.revision, made.cluster));
-        // What is there now gets a backup under a name of its own.
+        // A backup of the current data needs a different name.
         ask_for_backup(&stage, "c").await;
         until_complete(&stage, "c").await;
         delete_everything(&stage).await;
@@ -162,7 +162,10 @@ fn a_cluster_begins_with_an_earlier_revision_of_a_backup() {
         stage.edit(json!({"bootstrap": earlier})).await;
         stage.until_settled(1).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
-        assert!(revision(&stage).await > 1 << 43, "the time of the restore");
+        assert!(
+            revision(&stage).await > 1 << 43,
+            "the revision is derived from the time of the restore"
+        );
     });
     run.expect("a simulation");
 }

@@ -1,4 +1,4 @@
-//! What is typed wrongly, pruned by another's schema, or made by another operator costs no cluster.
+//! Tests that spec typos, fields pruned by an older CRD and clusters of another operator cause no damage.
 
 use std::time::Duration;
 
@@ -29,7 +29,8 @@ async fn pods(stage: &Stage) -> Vec<Option<String>> {
     pods.iter().map(ResourceExt::uid).collect()
 }
 
-/// As tools of GitOps do it. They delete what is refused as invalid.
+/// Applies `spec` with a forced server-side apply, like a GitOps tool. Panics on rejection, because such tools then
+/// delete the object.
 async fn apply_by_force(stage: &Stage, spec: &Value) {
     let manifest = Patch::Apply(json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
@@ -119,7 +120,7 @@ fn what_is_clearly_meant_is_understood() {
     run.expect("a simulation");
 }
 
-/// The definition of EtcdClusters as it is, or as a release had it that knew neither TLS nor backups.
+/// Returns the EtcdCluster CRD: the current one or, if `is_old`, one without TLS and backup fields.
 fn definition(is_old: bool) -> CustomResourceDefinition {
     let mut crd = json!(operator::crd());
     if is_old {
@@ -132,7 +133,7 @@ fn definition(is_old: bool) -> CustomResourceDefinition {
         drop("spec", &["tls", "backup", "networkPolicy", "defragmentation"]);
         let newer = ["tls", "backup", "retentionPolicy", "keptVolumes", "lostAtIndex"];
         drop("status", &newer);
-        // It kept nothing that it did not know.
+        // The old CRD pruned unknown fields.
         let spec = crd.pointer_mut(&format!("{schema}/spec"));
         let spec = spec.and_then(serde_json::Value::as_object_mut);
         std::mem::drop(spec.and_then(|it| it.remove("x-kubernetes-preserve-unknown-fields")));
@@ -173,7 +174,7 @@ fn a_definition_that_is_older_for_a_while_switches_tls_off_nowhere() {
         assert_eq!(pods(&stage).await, before, "members were restarted without TLS");
         assert!(stage.status().await["tls"].is_object());
         assert!(stage.condition("Ready").await.2.contains("spec.tls"));
-        // Whoever wants to go without it says so.
+        // TLS is only turned off when the user disables it explicitly.
         stage.edit(json!({"tls": {"mode": "Disabled"}, "backup": backup})).await;
         let plain = async || {
             let endpoints = stage.status().await["endpoints"].to_string();

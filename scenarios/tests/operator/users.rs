@@ -1,4 +1,4 @@
-//! Users of a cluster, each with a certificate and keys of his own.
+//! Tests EtcdUsers, each of which has its own client certificate and key permissions.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::stage::Stage;
 
-/// With what somebody connects who has read this Secret.
+/// Builds a TLS client from the certificate, key and CA in `secret`.
 fn client(secret: &Secret) -> TlsClient {
     let text = |key: &str| {
         let ByteString(bytes) = secret.data.as_ref().expect("data")[key].clone();
@@ -48,10 +48,11 @@ impl Stage {
     async fn delete_user(&self, name: &str) {
         let users = self.users();
         let deleted = users.delete(name, &DeleteParams::default()).await;
-        deleted.expect("he was there");
+        deleted.expect("the EtcdUser exists");
     }
 
-    /// Waits until the user is told this, and tells what his Secret has.
+    /// Waits until the EtcdUser's condition has status `ready` and a message containing `because`. Returns a TLS client
+    /// built from its Secret, if any.
     async fn until_told(&self, name: &str, ready: &str, because: &str) -> Option<TlsClient> {
         let began = Instant::now();
         loop {
@@ -73,7 +74,7 @@ impl Stage {
         client(&secrets.get("demo-client-tls").await.expect("a Secret"))
     }
 
-    /// What a member says to a write.
+    /// Writes `key` on the first member, using `tls` if given.
     async fn write(&self, tls: Option<&TlsClient>, key: &str) -> Result<(), String> {
         let host = self.sim.pods.host_of("default", "demo-0").expect("a pod");
         let address = "demo-0.demo.default.svc.cluster.local";
@@ -129,11 +130,11 @@ fn each_user_has_his_own_keys_until_he_is_deleted() {
         assert_eq!(write(&billing, "/other").await, denied);
         assert_eq!(write(&shared, "/other").await, Ok(()), "as before");
 
-        // Members still come and go.
+        // Membership changes still work with auth enabled.
         stage.scale(1).await;
         stage.until_ready(1).await;
 
-        // Whoever is known by his certificate would be locked out.
+        // Disabling TLS would lock out users that authenticate by certificate.
         stage.edit(json!({"tls": {"mode": "Disabled"}})).await;
         let refused = |status: &Value| {
             let mut conditions = status["conditions"].as_array().into_iter().flatten();
@@ -167,7 +168,7 @@ fn a_user_who_is_deleted_does_not_get_in_any_more() {
         stage.delete_user("reader").await;
         let began = Instant::now();
         while stage.write(Some(&reader), "a").await.is_ok() {
-            assert!(began.elapsed().as_secs() < 10, "he still gets in");
+            assert!(began.elapsed().as_secs() < 10, "the deleted user can still write");
             sleep(std::time::Duration::from_millis(100)).await;
         }
     });
@@ -183,7 +184,7 @@ fn a_secret_that_somebody_deletes_is_there_again_within_seconds() {
         stage.edit(json!({"tls": {}})).await;
         stage.add_user("reader", json!([{"key": "a"}])).await;
         stage.until_told("reader", "True", "a").await;
-        // Until nothing is about to be changed any more.
+        // Wait until the cluster is idle.
         sleep(std::time::Duration::from_secs(60)).await;
         let secrets: Api<Secret> = Api::default_namespaced(stage.user.clone());
         for name in ["reader-etcd", "demo-client-tls"] {

@@ -1,5 +1,4 @@
-//! The way back to a backup when it takes long, when it is gone a second time, and when the first accident has left
-//! something behind.
+//! Tests restore edge cases: slow restores, repeated restores, aborted restores and leftovers of an earlier cluster.
 
 use std::time::Duration;
 
@@ -25,7 +24,7 @@ use crate::{
     restores::{begin_with_backup, long_until, restore_in_place, until_replaced},
 };
 
-/// Backups of what was there before a restore.
+/// Returns the backups that the operator took before in-place restores, oldest first.
 async fn before_restores(stage: &Stage) -> Vec<EtcdBackup> {
     let mut all = stage.all::<EtcdBackup>().await;
     all.retain(|it| it.annotations().contains_key("etcd.etcd.io/before-restore"));
@@ -42,11 +41,13 @@ async fn until_stopped(stage: &Stage) {
     stage.until("stopped", stopped).await;
 }
 
-/// The only backup of what was there has this value, and leads back to it.
+/// Restores the only pre-restore backup and asserts that the key `kept` has `value`.
 async fn undo(stage: &Stage, value: &str) {
     let made = before_restores(stage).await;
     let names: Vec<_> = made.iter().map(ResourceExt::name_any).collect();
-    let [one] = names.as_slice() else { panic!("one backup of what was there, and not {names:?}") };
+    let [one] = names.as_slice() else {
+        panic!("expected one pre-restore backup, found {names:?}")
+    };
     let earlier = restore_in_place(stage, one).await;
     until_replaced(stage, &earlier).await;
     assert_eq!(stage.get(0, "kept").await.as_deref(), Some(value));
@@ -112,7 +113,7 @@ fn without_a_backup_of_what_was_there_its_volumes_stay() {
         stage.until_settled(3).await;
         let kept = stage.status().await["keptVolumes"].clone();
         assert_eq!(kept.as_array().map(Vec::len), Some(2), "{kept}");
-        // What is asked for of one cluster is not made of the next.
+        // A backup requested for the old cluster is not taken from the restored one.
         bucket.set_trouble(Trouble::None);
         let ended = async || {
             let all = before_restores(&stage).await;
@@ -151,7 +152,7 @@ fn a_bootstrap_that_was_left_in_git_brings_no_old_state_back() {
     run.expect("a simulation");
 }
 
-/// What a tool brings back that copies objects and leaves out what they have found out.
+/// Recreates an EtcdBackup without its status, as a tool that copies Kubernetes objects would.
 async fn copy_back(stage: &Stage, name: &str) {
     let api = backups(stage);
     let mut backup = api.get(name).await.expect("an EtcdBackup");
@@ -192,7 +193,7 @@ fn a_cluster_begins_with_a_backup_that_came_back_without_its_status() {
         begin_with_backup(&stage, 1, json!({})).await;
         delete_everything(&stage).await;
         copy_back(&stage, "b").await;
-        // Nobody can have made it meanwhile, however long that was.
+        // Without a cluster the backup cannot be taken again, however long it waits.
         sleep(Duration::from_secs(2 * 3600)).await;
         assert_eq!(status_of(&stage, "b").await.phase, BackupPhase::Failed);
         restore(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
@@ -218,7 +219,7 @@ fn nobody_stops_for_an_image_that_cannot_restore() {
     run.expect("a simulation");
 }
 
-/// Data dirs on the volume of the first member.
+/// Returns the data directories on the first member's volume.
 async fn data_dirs(stage: &Stage) -> Vec<String> {
     let claims = stage.objects::<PersistentVolumeClaim>();
     let claim = claims.get(&stage.claim_of(0).await).await;
@@ -238,7 +239,11 @@ fn what_was_backed_up_makes_room_for_the_next_restore() {
             until_replaced(&stage, &earlier).await;
             stage.until_settled(1).await;
             let left = data_dirs(&stage).await;
-            assert_eq!(left.len(), 2, "its data, and what was there: {left:?}");
+            assert_eq!(
+                left.len(),
+                2,
+                "expected the current and the previous data directory: {left:?}"
+            );
             assert!(left.iter().any(|it| it.ends_with(&before)), "{left:?}");
         }
     });
@@ -248,7 +253,7 @@ fn what_was_backed_up_makes_room_for_the_next_restore() {
 /// An image that no registry has.
 const MISSING: &str = "registry.example/etcd-with-a-typo:v3.5.21";
 
-/// The first member is to start with a backup, in place of what there is, and its image cannot be pulled.
+/// Starts an in-place restore, then makes the first member's image unpullable. Returns the previous cluster ID.
 async fn restore_without_image(stage: &Stage) -> String {
     begin_with_backup(stage, 3, json!({})).await;
     stage.put(0, "kept", "today").await;
@@ -259,7 +264,7 @@ async fn restore_without_image(stage: &Stage) -> String {
         let claim = claims.get(&name).await.expect("a claim");
         claim.annotations().contains_key("etcd.etcd.io/replaces-cluster")
     };
-    stage.until("its data is there", is_filled).await;
+    stage.until("the restored data is on the volume", is_filled).await;
     stage.sim.pods.set_registry_away(true);
     stage.edit(json!({"image": MISSING})).await;
     let told = async || {
@@ -298,7 +303,7 @@ fn a_restore_whose_first_member_never_started_can_be_taken_back() {
         stage.until_settled(3).await;
         assert_eq!(stage.status().await["clusterID"], earlier.as_str());
         assert_eq!(stage.get(2, "kept").await.as_deref(), Some("today"));
-        // The same backup can be asked for again.
+        // The same backup can be requested again.
         restore_in_place(&stage, "b").await;
         until_replaced(&stage, &earlier).await;
         stage.until_settled(3).await;

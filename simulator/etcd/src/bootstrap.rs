@@ -1,8 +1,7 @@
-//! What a member starts from: a new data dir, or the state that an old one describes.
+//! Creates a member's data directory, replays an existing one, and implements `--force-new-cluster`.
 //!
-//! Owns: the first entries of a cluster's log, replay, and `--force-new-cluster`.
-//! Always holds: a replayed state is the state at the log's commit index.
-//! Deliberately does not know: peers, sockets; see [`super::startup`] for the order of a start.
+//! Invariants: a replayed state is the state at the log's commit index. See [`super::startup`] for the startup
+//! sequence.
 
 use etcd_client::proto::PbMember;
 use protobuf::Message as _;
@@ -18,7 +17,7 @@ use super::{
     version::Quirks,
 };
 
-/// The members of an initial cluster, with the IDs that etcd gives them.
+/// Returns the members of `--initial-cluster`, with IDs computed as etcd does.
 pub(super) fn initial_members(
     cluster: &std::collections::BTreeMap<String, Vec<super::urls::Url>>,
     token: &str,
@@ -33,7 +32,8 @@ pub(super) fn initial_members(
     members
 }
 
-/// The data dir of a member of a new cluster: its log begins with the members, already committed.
+/// Creates the data directory for a member of a new cluster. Its log starts with a committed entry that adds each
+/// member.
 pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
     let cluster = identity::cluster_id(members.iter().map(|member| member.id));
     let changes = members.iter().map(|member| Change::Add(member.clone()));
@@ -51,15 +51,15 @@ pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
     }
 }
 
-/// The data dir of a member that joins: everything will come from the leader, who is among those
-/// that it was told of.
+/// Creates the data directory for a member that joins an existing cluster. Its log is empty, and `told` lists the peers
+/// from which it can receive one.
 pub(super) fn join(own: u64, cluster: u64, told: &[PbMember]) -> DataDir {
     let told = told.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
     let identity = Some(Identity { member: own, cluster });
     DataDir { identity, told, ..DataDir::default() }
 }
 
-/// The state that a data dir describes.
+/// Rebuilds the state from the data directory's snapshot and committed entries.
 pub(super) fn replay(data: &DataDir, quirks: Quirks, max_learners: usize) -> State {
     let snapshot = data.log.snapshot_taken();
     let mut state = if snapshot.is_empty() { State::default() } else { state_of(snapshot) };
@@ -77,13 +77,13 @@ fn apply(state: &mut State, entry: &Entry, quirks: Quirks, max_learners: usize) 
             state.members.apply(change);
         }
     } else if !entry.data.is_empty() {
-        // A command that failed when it was first applied fails again, and changes nothing again.
+        // A command that failed originally fails again and has no effect.
         let _ = state.apply(&decode_command(entry), quirks);
     }
 }
 
-/// Makes a cluster of one out of a survivor: what was not committed is dropped, every other member
-/// is removed, and the survivor is a voter.
+/// Implements `--force-new-cluster`: drops uncommitted entries, removes all other members and makes this member a
+/// voter.
 pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
     let Some(own) = data.identity.map(|identity| identity.member) else {
         return;

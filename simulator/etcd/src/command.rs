@@ -1,7 +1,6 @@
-//! What members agree on: the content of raft entries and snapshots.
+//! The encoding of Raft entries and snapshots, which reuses etcd's request messages.
 //!
-//! Owns: the encoding, which reuses etcd's own request messages.
-//! Always holds: every entry names the request that caused it, so that its proposer can answer.
+//! Invariants: every entry carries its request ID, so that the proposer can respond to the client.
 
 use etcd_client::proto::{
     PbAlarmRequest, PbCompactionRequest, PbDeleteRequest, PbKeyValue, PbLeaseGrantRequest,
@@ -10,20 +9,20 @@ use etcd_client::proto::{
 
 use super::auth::{Asker, Auth, AuthChange};
 
-/// One replicated command.
+/// A command that is replicated as one Raft entry.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Command {
-    /// The request that caused it, unique among members.
+    /// The ID of the originating request, unique across members.
     #[prost(uint64, tag = "1")]
     pub(super) request: u64,
     #[prost(oneof = "Op", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub(super) op: Option<Op>,
-    /// Who has asked for it; None for what etcd does by itself.
+    /// The authenticated caller, or `None` for etcd's internal requests.
     #[prost(message, optional, tag = "15")]
     pub(super) asker: Option<Asker>,
 }
 
-/// What a command does.
+/// The operation of a replicated [`Command`].
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(super) enum Op {
     #[prost(message, tag = "2")]
@@ -40,28 +39,29 @@ pub(super) enum Op {
     LeaseRevoke(PbLeaseRevokeRequest),
     #[prost(message, tag = "8")]
     Alarm(PbAlarmRequest),
-    /// A member tells its name and client URLs.
+    /// Publishes a member's name and client URLs.
     #[prost(message, tag = "9")]
     Publish(PbMember),
-    /// A member gets other peer URLs.
+    /// Updates a member's peer URLs.
     #[prost(message, tag = "10")]
     UpdateMember(PbMember),
-    /// The leader decides the cluster version.
+    /// Sets the cluster version, as decided by the leader.
     #[prost(string, tag = "11")]
     ClusterVersion(String),
-    /// The database is to have this many bytes, as if they had been written; with 0, they are deleted and compacted.
+    /// Simulator only: pads the database to this many bytes, as if they had been written. 0 deletes and compacts the
+    /// padding.
     #[prost(int64, tag = "12")]
     Grow(i64),
-    /// The cluster prepares to go back to this version; empty when it does not any more.
+    /// Enables a downgrade to this version, or cancels the downgrade if empty.
     #[prost(string, tag = "13")]
     Downgrade(String),
-    /// Users and roles change.
+    /// Changes the auth store.
     #[prost(message, tag = "14")]
     Auth(AuthChange),
 }
 
 impl Op {
-    /// A short description for the trace; `None` for what etcd does by itself all the time.
+    /// Returns a short description for the trace, or `None` for routine internal operations.
     pub(super) fn describe(&self) -> Option<String> {
         let key = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
         Some(match self {
@@ -89,17 +89,17 @@ impl Op {
     }
 }
 
-/// Goes with a change of members, in the context of raft's own message.
+/// The payload in the `context` field of a Raft `ConfChange`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ChangeContext {
     #[prost(uint64, tag = "1")]
     pub(super) request: u64,
-    /// The member to add; absent when one is removed or promoted.
+    /// The member to add, or `None` for a removal or promotion.
     #[prost(message, optional, tag = "2")]
     pub(super) member: Option<PbMember>,
 }
 
-/// The whole applied state, for members that lag too far behind.
+/// The complete applied state, sent as a Raft snapshot to members that lag too far behind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct StateDump {
     #[prost(message, repeated, tag = "1")]
@@ -116,7 +116,7 @@ pub(super) struct StateDump {
     pub(super) versions: Vec<VersionDump>,
     #[prost(message, repeated, tag = "7")]
     pub(super) leases: Vec<LeaseDump>,
-    /// Members with an alarm NOSPACE, and with CORRUPT.
+    /// The IDs of members with a NOSPACE alarm. `corrupt` lists those with a CORRUPT alarm.
     #[prost(uint64, repeated, tag = "8")]
     pub(super) no_space: Vec<u64>,
     #[prost(uint64, repeated, tag = "9")]
@@ -133,7 +133,7 @@ pub(super) struct StateDump {
     pub(super) auth: Option<Auth>,
 }
 
-/// One version of a key.
+/// One MVCC version of a key in a snapshot.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct VersionDump {
     #[prost(int64, tag = "1")]
@@ -144,7 +144,7 @@ pub(super) struct VersionDump {
     pub(super) kv: Option<PbKeyValue>,
 }
 
-/// One lease.
+/// A lease in a snapshot.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(super) struct LeaseDump {
     #[prost(int64, tag = "1")]

@@ -1,9 +1,7 @@
-//! Raft for one member: raft-rs, made deterministic, behind a narrow door.
+//! A deterministic wrapper around raft-rs for one member. It orders log writes, syncs, sends and applies.
 //!
-//! Owns: the order of log write, sync, send and apply, and the election timeouts.
-//! Always holds: what a follower promises is durable before the promise is sent; one sync is in
-//! flight at a time; the same seed gives the same timeouts.
-//! Deliberately does not know: what entries mean, the network, the clock.
+//! Invariants: a follower's acknowledgements and votes are durable before they are sent. At most one sync is in flight.
+//! The same seed gives the same election timeouts.
 
 use std::mem;
 
@@ -17,10 +15,10 @@ use super::{
     raft_log::{RaftLog, Write},
 };
 
-/// Messages larger than this are split.
+/// The maximum size of a Raft append message. Larger batches are split.
 const MAX_MESSAGE_BYTES: u64 = 512 * 1024;
 
-/// Raft of one member.
+/// The Raft node of one member.
 pub(super) struct Consensus {
     node: RawNode<RaftLog>,
     dir: Dir,
@@ -29,7 +27,7 @@ pub(super) struct Consensus {
     noted_commit: u64,
 }
 
-/// A write whose sync has not ended.
+/// A log write that is waiting for its disk sync, with the output to release afterwards.
 struct Syncing {
     ready: u64,
     must_sync: bool,
@@ -37,7 +35,7 @@ struct Syncing {
     then: Output,
 }
 
-/// What raft wants done, in this order: send, install, apply, answer reads.
+/// Work that Raft requests, in this order: send messages, install the snapshot, apply entries, answer reads.
 #[derive(Debug, Default)]
 pub(super) struct Output {
     pub(super) messages: Vec<Message>,
@@ -46,7 +44,7 @@ pub(super) struct Output {
     pub(super) reads: Vec<ReadState>,
 }
 
-/// Election and heartbeat in ticks.
+/// Raft's election timeout and heartbeat interval in ticks, and whether pre-vote is enabled.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
     pub(super) election: usize,
@@ -54,16 +52,16 @@ pub(super) struct Pace {
     pub(super) pre_vote: bool,
 }
 
-/// Why a message could not be taken.
+/// A condition on which etcd's Raft library panics.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Panic {
-    /// The leader knows this member to have had entries that it lost.
+    /// The leader's commit index is beyond this member's last entry, so the member has lost entries.
     LogLost { commit: u64, last: u64 },
 }
 
 impl Consensus {
-    /// Starts raft on a log whose entries up to `applied` the caller has applied, which made
-    /// `members` the configuration.
+    /// Starts Raft on `log`. The caller has applied the entries up to `applied`, which resulted in the configuration
+    /// `members`.
     pub(super) fn start(
         id: u64,
         mut log: RaftLog,
@@ -93,13 +91,13 @@ impl Consensus {
         consensus
     }
 
-    /// The log was made by this very process.
+    /// Records that this process created the log, so that its commit index counts as written by this process.
     pub(super) fn has_written_log(&mut self) {
         self.noted_commit = self.committed();
     }
 
     pub(super) fn tick(&mut self) {
-        // An only voter wins its election at once, and raft-rs wants its whole log on disk by then.
+        // A sole voter wins its election immediately, and raft-rs requires its log to be synced by then.
         if self.is_only_voter() && self.is_syncing() && !self.is_leader() {
             return;
         }
@@ -112,7 +110,7 @@ impl Consensus {
         raft.promotable() && raft.prs().conf().voters().ids().len() == 1
     }
 
-    /// Ticks until this member stands for election; `None` when it never would.
+    /// Returns the ticks until this member starts an election, or `None` if it is not a voter.
     pub(super) fn ticks_to_election(&self) -> Option<usize> {
         let raft = &self.node.raft;
         if !raft.promotable() {
@@ -121,34 +119,35 @@ impl Consensus {
         Some(raft.randomized_election_timeout().saturating_sub(raft.election_elapsed).max(1))
     }
 
-    /// Starts waiting for the leader anew.
+    /// Resets the election timer.
     pub(super) fn restart_election_timer(&mut self) {
         self.node.raft.election_elapsed = 0;
     }
 
-    /// Ticks towards an election without ever starting one.
+    /// Advances Raft's clock by `ticks`. The caller must keep this below the election timeout.
     pub(super) fn skip_ticks(&mut self, ticks: usize) {
         for _ in 0..ticks {
             self.tick();
         }
     }
 
-    /// Whether this answers a read, and comes from somebody who is no member as far as this one knows.
+    /// Whether `message` is a ReadIndex response from a node that is not in this member's configuration.
     pub(super) fn is_a_strangers_read_index(&self, message: &Message) -> bool {
         message.get_msg_type() == MessageType::MsgReadIndexResp
             && self.node.raft.prs().get(message.from).is_none()
     }
 
-    /// Takes a message from another member.
+    /// Processes a Raft message from a peer.
     pub(super) fn step(&mut self, message: Message) -> Result<(), Panic> {
         self.check_for_lost_log(&message)?;
-        // What raft refuses (unknown sender, stale term) it has no answer to, like a lost message.
+        // A message that Raft rejects (unknown sender, stale term) is treated as lost.
         let _ = self.node.step(message);
         self.fix_timeout();
         Ok(())
     }
 
-    /// raft-rs panics here as etcd's raft does; a simulated process must die alone.
+    /// Detects lost entries before raft-rs panics on them, as etcd's Raft does. A real panic would end the whole
+    /// simulation.
     fn check_for_lost_log(&self, message: &Message) -> Result<(), Panic> {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
@@ -163,17 +162,17 @@ impl Consensus {
         Ok(())
     }
 
-    /// Proposes an entry. `false` when there is no leader that could take it.
+    /// Proposes an entry. Returns `false` if Raft drops it, for example without a leader.
     pub(super) fn propose(&mut self, data: Vec<u8>) -> bool {
         self.node.propose(Vec::new(), data).is_ok()
     }
 
-    /// Proposes a change of members. `false` as for [`Self::propose`].
+    /// Proposes a membership change. Returns `false` if Raft drops it.
     pub(super) fn propose_change(&mut self, change: ConfChange) -> bool {
         self.node.propose_conf_change(Vec::new(), change).is_ok()
     }
 
-    /// Asks the leader for the index that a read must wait for.
+    /// Requests the index that a linearizable read must wait for (ReadIndex).
     pub(super) fn read_index(&mut self, context: Vec<u8>) {
         self.node.read_index(context);
     }
@@ -191,7 +190,7 @@ impl Consensus {
         self.node.report_snapshot(peer, status);
     }
 
-    /// Changes raft's own configuration, once the entry that says so is applied.
+    /// Applies a committed membership change to Raft's configuration.
     pub(super) fn apply_change(&mut self, change: &ConfChange) {
         self.node
             .apply_conf_change(change)
@@ -199,12 +198,12 @@ impl Consensus {
         self.fix_timeout();
     }
 
-    /// Tells raft that everything up to here is applied.
+    /// Notifies Raft that all entries up to `index` are applied.
     pub(super) fn applied(&mut self, index: u64) {
         self.node.advance_apply_to(index);
     }
 
-    /// What is to be done next; `None` when nothing is, or while a sync is in flight.
+    /// Returns Raft's next batch of work, or `None` if there is none or a sync is in flight.
     pub(super) fn next(&mut self) -> Option<Output> {
         if self.syncing.is_some() || !self.node.has_ready() {
             return None;
@@ -236,12 +235,12 @@ impl Consensus {
         Some(now)
     }
 
-    /// Whether a sync is in flight, to be ended by [`Self::synced`].
+    /// Whether a sync is in flight. [`Self::finish_sync`] completes it.
     pub(super) fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
 
-    /// The sync in flight has ended.
+    /// Completes the sync in flight and returns the work that waited for it.
     pub(super) fn synced(&mut self) -> Output {
         let Some(syncing) = self.syncing.take() else {
             return Output::default();
@@ -256,13 +255,13 @@ impl Consensus {
         syncing.then
     }
 
-    /// Keeps a snapshot of the applied state, in memory and on disk, and drops the log before it.
+    /// Stores `snapshot` in memory and on disk, and truncates the log before it except for `catch_up` entries.
     pub(super) fn compact(&mut self, snapshot: &Snapshot, catch_up: u64) {
         self.node.mut_store().compact(snapshot.clone(), catch_up);
         self.dir.update(|dir| dir.log.compact(snapshot.clone(), catch_up));
     }
 
-    /// Whether this is the leader and a follower needs entries that the log has lost.
+    /// Whether this member is the leader and a follower needs entries that were compacted.
     pub(super) fn somebody_lacks_entries(&self) -> bool {
         let (raft, lost) = (&self.node.raft, self.node.store().compacted());
         lost > 0
@@ -274,12 +273,12 @@ impl Consensus {
             })
     }
 
-    /// The snapshot that such a follower gets.
+    /// Sets the snapshot to send to followers that need compacted entries.
     pub(super) fn offer(&mut self, snapshot: Option<Snapshot>) {
         self.node.mut_store().offer(snapshot);
     }
 
-    /// Index of the snapshot on offer.
+    /// Returns the index of the snapshot prepared for lagging followers, if any.
     pub(super) fn offered(&self) -> Option<u64> {
         let snapshot = self.node.store().offered()?;
         Some(snapshot.get_metadata().index)
@@ -293,7 +292,7 @@ impl Consensus {
         self.node.raft.term
     }
 
-    /// The leader's ID, 0 while there is none.
+    /// Returns the leader's ID, or 0 if there is no leader.
     pub(super) fn leader(&self) -> u64 {
         self.node.raft.leader_id
     }
@@ -306,13 +305,13 @@ impl Consensus {
         self.node.raft.raft_log.committed
     }
 
-    /// The commit index that this process has last written down; 0 before the first. What an earlier
-    /// one wrote it does not write again.
+    /// Returns the commit index that this process last wrote, or 0 if it has written none. An index written before a
+    /// restart does not count.
     pub(super) fn noted_commit(&self) -> u64 {
         self.noted_commit
     }
 
-    /// Up to where a member's log is known to agree; `None` for strangers, or on a follower.
+    /// Returns the match index of `member`, or `None` if it is unknown or this member is not the leader.
     pub(super) fn matched(&self, member: u64) -> Option<u64> {
         if !self.is_leader() {
             return None;
@@ -320,8 +319,8 @@ impl Consensus {
         self.node.raft.prs().get(member).map(|progress| progress.matched)
     }
 
-    /// raft-rs draws timeouts from thread-local entropy; this draws them from the seed instead,
-    /// before the next tick can look at them.
+    /// Replaces raft-rs's random election timeout, which uses thread-local entropy, with one derived from the seed.
+    /// Must run before the next tick.
     fn fix_timeout(&mut self) {
         let election = self.node.raft.election_timeout();
         let spread = mix(self.seed ^ mix(self.node.raft.id) ^ mix(self.node.raft.term));
@@ -340,7 +339,7 @@ impl Output {
     }
 }
 
-/// The finaliser of splitmix64: every input bit moves every output bit.
+/// Hashes `value` with the SplitMix64 finaliser.
 pub(super) fn mix(value: u64) -> u64 {
     let value = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,8 +1,6 @@
-//! What a disk holds, seen without starting anybody on it.
+//! Read-only inspection of the etcd data on a disk, without starting a member.
 //!
-//! Owns: whose data is on a disk, how far it goes, and whether another disk goes as far.
-//! Always holds: looking changes nothing; data on which no member would start is not there.
-//! Deliberately does not know: who mounts the disk, and what the entries mean.
+//! Invariants: a corrupt data directory counts as having no data.
 
 use raft::{GetEntriesContext, Storage};
 
@@ -11,26 +9,23 @@ use super::{
     raft_log::RaftLog,
 };
 
-/// The data of one member.
+/// A summary of one member's data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contents {
-    /// The member's ID.
     pub member: u64,
-    /// The ID of its cluster.
     pub cluster: u64,
-    /// The last entry that it knows to be committed.
+    /// The last entry that the member knows to be committed.
     pub committed: Mark,
-    /// Whether its volume was rolled back, and the log has not regained what it lost.
+    /// Whether the volume was rolled back and the log has not yet caught up.
     pub is_rolled_back: bool,
 }
 
-/// One entry of a log. Where two logs have the same one, all entries before it are the same too.
+/// Identifies one Raft log entry. Two logs that share an entry also share all earlier entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// Its index.
     pub index: u64,
     term: u64,
-    /// What it says; `None` when the log has only its snapshot.
+    /// The entry's payload, or `None` if the entry was compacted into the snapshot.
     data: Option<Vec<u8>>,
 }
 
@@ -43,13 +38,13 @@ impl Contents {
 }
 
 impl Disk {
-    /// The data on it, by data dir.
+    /// Returns a summary of each usable data directory on the disk.
     #[must_use]
     pub fn contents(&self) -> Vec<Contents> {
         self.of_each_dir(contents).into_iter().flatten().collect()
     }
 
-    /// Whether a log on it has this entry. One that has thrown it away has gone beyond it.
+    /// Whether a usable log on the disk contains the entry `mark`, or has been compacted past it.
     #[must_use]
     pub fn has(&self, mark: &Mark) -> bool {
         let has = |dir: &DataDir| is_usable(dir) && has_entry(&dir.log, mark);
@@ -104,7 +99,7 @@ mod tests {
         *,
     };
 
-    /// A disk with entries of these terms, all of them committed; the last says `word`.
+    /// Creates a disk with committed entries of these terms. The last entry's payload is `word`.
     fn disk(terms: &[u64], word: &str) -> Disk {
         let disk = Disk::new();
         let mut dir =

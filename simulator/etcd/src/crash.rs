@@ -1,23 +1,21 @@
-//! Panics of etcd, as they are printed.
+//! The output of etcd panics (log line, message and goroutine stack), as an operator sees it in a container's log.
 //!
-//! Owns: what etcd prints around a panic: a line of its log, the message, the stack of the
-//! goroutine. An operator that reads the end of a container's log sees just this.
-//! Always holds: the texts in `crash/` were printed by etcd 3.5.21 and 3.6.16; only version, time,
-//! path, message and addresses are filled in here.
+//! The templates in `crash/` were recorded from etcd 3.5.21 and 3.6.16. Only the version, time, path, message and
+//! addresses are filled in.
 
 use std::fmt;
 
 use super::version::Version;
 
-/// Exit code of a Go program that panics.
+/// The exit code of a Go program that panics.
 pub(super) const EXIT_CODE: i32 = 2;
 
-/// Why etcd panics.
+/// The cause of an etcd panic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Crash {
-    /// The leader knows of more entries than the log has: its data was lost.
+    /// The leader's commit index is beyond the end of this member's log, so data was lost.
     LogLost { commit: u64, last: u64 },
-    /// The file of the database is none.
+    /// The database file is corrupt.
     Database { path: String },
 }
 
@@ -35,7 +33,7 @@ impl fmt::Display for Crash {
 }
 
 impl Crash {
-    /// Everything that is printed.
+    /// Returns the lines that etcd `version` prints for this panic.
     pub(super) fn lines(&self, version: Version, time: impl fmt::Display) -> Vec<String> {
         let old = version < Version::new(3, 6, 0);
         let (template, path) = match self {

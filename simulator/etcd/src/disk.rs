@@ -1,9 +1,7 @@
-//! Disks: what outlives a process.
+//! Simulated disks, which hold etcd data directories and other files across process restarts.
 //!
-//! Owns: data dirs by path, what is durable in them, and other programs' files.
-//! Always holds: a write reaches a disk only when its sync has ended, so a process that dies loses
-//! what it had not synced, and nothing else.
-//! Deliberately does not know: raft's rules, who mounts the disk.
+//! Invariants: a write reaches the disk only when its sync completes, so a killed process loses exactly its unsynced
+//! writes.
 
 use std::{
     collections::BTreeMap,
@@ -16,61 +14,61 @@ use parking_lot::Mutex;
 
 use super::{raft_log::RaftLog, version::Version};
 
-/// Time that a sync takes on a healthy disk.
+/// The duration of a sync on a healthy disk.
 const SYNC_TIME: Duration = Duration::from_micros(1500);
 
-/// A disk. A clone is another handle on the same disk.
+/// A simulated disk. Clones share the same contents.
 #[derive(Clone, Debug)]
 pub struct Disk {
     inner: Arc<Mutex<Content>>,
-    /// Where on it a process that has this handle mounted puts its data dirs.
+    /// The mount's `subPath`, which prefixes the paths of data directories.
     folder: String,
 }
 
 #[derive(Debug)]
 struct Content {
     dirs: BTreeMap<String, DataDir>,
-    /// What is no data dir.
+    /// Files outside etcd data directories, such as backups.
     files: Arc<InMemory>,
     sync_time: Duration,
     is_full: bool,
-    /// The processes that hold the lock of a database file, by data dir.
+    /// The database file locks, by data directory.
     locks: BTreeMap<String, Weak<()>>,
 }
 
-/// What an etcd data dir holds.
+/// The contents of an etcd data directory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DataDir {
-    /// Identity written into the write-ahead log; `None` while there is no log.
+    /// The member and cluster IDs in the write-ahead log, or `None` if there is no log yet.
     pub(super) identity: Option<Identity>,
     pub(super) log: RaftLog,
-    /// What the log says to be committed as far as that was synced: etcd does not sync for the sake
-    /// of a commit index, so a process that is killed forgets the last one.
+    /// The last commit index that was synced. etcd does not sync for a commit index alone, so a killed process can lose
+    /// the latest one.
     pub(super) synced_commit: u64,
-    /// The members that a joining member was told of, with their peer URLs.
+    /// The peer URLs, by member ID, that this member fetched when it joined.
     pub(super) told: BTreeMap<u64, Vec<String>>,
-    /// The file of the database grows and only shrinks by defragmentation.
+    /// The size of the database file in bytes. Only defragmentation shrinks it.
     pub(super) allocated: i64,
-    /// Whose format the database has; no release before 3.6 says so.
+    /// The storage version of the database. Releases before 3.6 do not record one.
     pub(super) format: Option<Version>,
-    /// The log fails its checksum.
+    /// Whether the write-ahead log fails its checksum.
     pub(super) corrupt: bool,
-    /// The file of the database is no database.
+    /// Whether the database file is unreadable.
     pub(super) corrupt_database: bool,
-    /// Something in the database that nobody reads is not what was written.
+    /// Whether the database has silent corruption, which only a hash check detects.
     pub(super) damaged: bool,
     /// The commit index that the log had before its volume was rolled back; 0 if it never was.
     pub(super) commit_before_rollback: u64,
 }
 
 impl DataDir {
-    /// Everything is synced: the log was written whole, or closed in order.
+    /// Marks the current commit index as synced, after a synced write or a clean shutdown.
     pub(super) fn settle(&mut self) {
         self.synced_commit = self.log.hard_state().commit;
     }
 }
 
-/// Whose data this is.
+/// The IDs of the member and cluster that own a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Identity {
     pub(super) member: u64,
@@ -84,7 +82,7 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// An empty, healthy disk.
+    /// Creates an empty, healthy disk.
     #[must_use]
     pub fn new() -> Self {
         let content = Content {
@@ -97,14 +95,14 @@ impl Disk {
         Self { inner: Arc::new(Mutex::new(content)), folder: String::new() }
     }
 
-    /// A handle on the same disk for a mount with a `subPath`.
+    /// Returns a handle to the same disk for a mount with a `subPath`.
     #[must_use]
     pub fn below(&self, folder: &str) -> Self {
         Self { inner: Arc::clone(&self.inner), folder: folder.to_owned() }
     }
 
-    /// Throws everything away. A process that still runs keeps what it has in memory, and what it
-    /// writes from then on does not make a usable data dir again.
+    /// Erases the disk. A running process keeps its in-memory state, but its later writes do not recreate a usable data
+    /// directory.
     pub fn erase(&self) {
         let mut content = self.inner.lock();
         content.dirs.clear();
@@ -112,13 +110,13 @@ impl Disk {
         content.files = Arc::default();
     }
 
-    /// Files on it that are no member's.
+    /// Returns the files outside etcd data directories, such as backups.
     #[must_use]
     pub fn files(&self) -> Arc<InMemory> {
         Arc::clone(&self.inner.lock().files)
     }
 
-    /// Data dirs on it, relative to the mount.
+    /// Returns the paths of the data directories, relative to the mount.
     #[must_use]
     pub fn data_dirs(&self) -> Vec<String> {
         self.inner.lock().dirs.keys().cloned().collect()
@@ -131,42 +129,42 @@ impl Disk {
         content.locks.remove(path);
     }
 
-    /// Damages every write-ahead log on it: the next start fails its checksum.
+    /// Corrupts every write-ahead log on the disk, so that the next start fails with a checksum error.
     pub fn corrupt(&self) {
         for dir in self.inner.lock().dirs.values_mut() {
             dir.corrupt = true;
         }
     }
 
-    /// Damages every database on it: the next start panics.
+    /// Corrupts every database on the disk, so that the next start panics.
     pub fn corrupt_database(&self) {
         for dir in self.inner.lock().dirs.values_mut() {
             dir.corrupt_database = true;
         }
     }
 
-    /// Makes every sync take this long.
+    /// Sets the duration of each sync.
     pub fn set_sync_time(&self, time: Duration) {
         self.inner.lock().sync_time = time;
     }
 
-    /// Makes syncs as fast as on a healthy disk again.
+    /// Restores the sync duration of a healthy disk.
     pub fn reset_sync_time(&self) {
         self.set_sync_time(SYNC_TIME);
     }
 
-    /// Fills it up, or makes room again. A member that has something to write to a full disk ends.
+    /// Sets whether the disk is full. A member that writes to a full disk exits.
     pub fn set_full(&self, is_full: bool) {
         self.inner.lock().is_full = is_full;
     }
 
-    /// Whether some etcd has ever written a log here.
+    /// Whether the disk has no etcd write-ahead log.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.inner.lock().dirs.values().all(|dir| dir.identity.is_none())
     }
 
-    /// A copy of all content, on a disk of its own: a volume snapshot.
+    /// Returns an independent copy of the disk, like a volume snapshot.
     #[must_use]
     pub fn duplicate(&self) -> Self {
         let content = self.inner.lock();
@@ -197,8 +195,8 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
-    /// This disk as it appears before a hash check: if a bit has flipped in a database, a copy
-    /// without the flip.
+    /// Returns the disk without silent database corruption, as it appears before a hash check. Copies the disk if it
+    /// has such corruption.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
         if !self.of_each_dir(|dir| dir.damaged).contains(&true) {
@@ -209,7 +207,7 @@ impl Disk {
         copy
     }
 
-    /// IDs of the member and cluster whose data is at `path` relative to the mount.
+    /// Returns the member and cluster IDs of the data directory at `path`, relative to the mount.
     #[must_use]
     pub fn identity(&self, path: &str) -> Option<(u64, u64)> {
         let content = self.inner.lock();
@@ -217,13 +215,13 @@ impl Disk {
         Some((identity.member, identity.cluster))
     }
 
-    /// Reads something of every data dir.
+    /// Calls `read` on every data directory and collects the results.
     pub(super) fn of_each_dir<T>(&self, read: impl Fn(&DataDir) -> T) -> Vec<T> {
         self.inner.lock().dirs.values().map(read).collect()
     }
 }
 
-/// One data dir on some disk.
+/// A handle to one data directory on a disk.
 #[derive(Clone, Debug)]
 pub(super) struct Dir {
     disk: Disk,
@@ -231,8 +229,8 @@ pub(super) struct Dir {
 }
 
 impl Dir {
-    /// The data dir at an absolute path: on the disk mounted closest above it, or, when there is
-    /// none, on a disk that nobody else will ever see.
+    /// Resolves an absolute path to a data directory on the closest mount above it, or on a new private disk if there
+    /// is no such mount.
     pub(super) fn locate(disks: &BTreeMap<String, Disk>, path: &str) -> Self {
         let inside = |mount: &str| {
             let rest = path.strip_prefix(mount.trim_end_matches('/'))?;
@@ -251,7 +249,7 @@ impl Dir {
             )
     }
 
-    /// Takes the lock on the database file, unless another process has it. It is held for as long as the result lives.
+    /// Locks the database file until the result is dropped. Returns `None` if another process holds the lock.
     pub(super) fn try_lock(&self) -> Option<Arc<()>> {
         let mut content = self.disk.inner.lock();
         let holder = content.locks.entry(self.path.clone()).or_default();
@@ -274,12 +272,12 @@ impl Dir {
         self.disk.inner.lock().is_full
     }
 
-    /// Writes a whole data dir: at bootstrap.
+    /// Writes a complete data directory, at bootstrap.
     pub(super) fn create(&self, dir: DataDir) {
         self.disk.inner.lock().dirs.insert(self.path.clone(), dir);
     }
 
-    /// Changes the data dir, if it was not thrown away meanwhile.
+    /// Modifies the data directory, unless it has been deleted.
     pub(super) fn update(&self, change: impl FnOnce(&mut DataDir)) {
         if let Some(dir) = self.disk.inner.lock().dirs.get_mut(&self.path) {
             change(dir);

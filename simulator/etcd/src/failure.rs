@@ -1,13 +1,10 @@
-//! What can go wrong inside a running etcd, with the codes and texts that clients see.
-//!
-//! Owns: the table from failure to gRPC status.
-//! Always holds: texts are etcd's own, letter by letter.
+//! The errors that etcd returns to clients, with etcd's exact messages and gRPC codes.
 
 use tonic::{Code, Status};
 
 use super::auth::AuthFailure;
 
-/// A request that failed.
+/// An error that etcd returns for a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     #[error("etcdserver: key is not provided")]
@@ -93,7 +90,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// The gRPC code that goes with the message.
+    /// Returns the gRPC status code of this error.
     #[must_use]
     pub fn code(&self) -> Code {
         use Failure as F;
@@ -122,7 +119,7 @@ impl Failure {
             | F::DowngradeInProgress
             | F::NoDowngrade
             | F::BadTransferee => Code::FailedPrecondition,
-            // etcd's own table maps this one to a client-side value, which gRPC does not know.
+            // etcd maps this to a client-side error value that has no gRPC status, so it arrives as `Unknown`.
             F::NotEnoughStarted | F::ProposalDropped => Code::Unknown,
             F::Unhealthy
             | F::NoLeader

@@ -1,9 +1,7 @@
-//! The replicated state as the file that etcd keeps, which is what it sends as a snapshot.
+//! Converts the replicated state to and from etcd's bbolt database file, which is also the snapshot format.
 //!
-//! Owns: which part of the state is which row.
-//! Always holds: it is etcd's own format, with its rows: real `etcdutl` restores it. Members are left out, since whoever
-//! restores has others.
-//! Deliberately does not know: pages; the operator's writer makes them, and real etcd judges those.
+//! Invariants: real `etcdutl` can restore the file. The membership is omitted, because a restore replaces it.
+//! `etcd_database` lays out the pages.
 
 use std::sync::Arc;
 
@@ -28,21 +26,21 @@ const ALARM: &str = "alarm";
 const CLUSTER: &str = "cluster";
 const USERS: &str = "authUsers";
 const ROLES: &str = "authRoles";
-/// Trees that every database has and that are empty here.
+/// Buckets that every etcd database has, and that the simulator leaves empty.
 const EMPTY: [&str; 2] = ["members", "members_removed"];
-/// What only a simulated member has.
+/// The bucket for simulator-only state.
 const SIMULATED: &str = "simulated";
 
 const CLUSTER_VERSION: &str = "clusterVersion";
 const STORAGE_VERSION: &str = "storageVersion";
 const MADE_UP: &str = "madeUp";
 
-/// Why a file is no state.
+/// An error while decoding a database file.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoState {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    #[error("a row in {0} is none of etcd's")]
+    #[error("invalid row in bucket {0}")]
     Row(&'static str),
 }
 
@@ -51,7 +49,8 @@ fn row(key: &str, value: impl Into<Vec<u8>>) -> Row {
     Row { key: key.to_owned().into(), value: value.into() }
 }
 
-/// The file, without a checksum behind it. Releases that say whose format they write say that here too.
+/// Encodes `state` as a database file, without the trailing checksum. `format` is the storage version, for releases
+/// that record one.
 pub(super) fn write(state: &State, format: Option<Version>) -> Vec<u8> {
     let mut writer = Writer::new(PAGE);
     let mut pages = Vec::new();
@@ -65,7 +64,7 @@ pub(super) fn write(state: &State, format: Option<Version>) -> Vec<u8> {
     bucket(KEY, &mut state.store.rows());
     let leases = state.leases.iter().map(|(&id, &granted)| Lease { id, granted, left: 0 });
     let mut leases: Vec<Row> = leases.map(|it| it.write()).collect();
-    // By their bytes, of which the first tells the sign.
+    // Rows must be in byte order, which differs from numeric order for negative IDs.
     leases.sort_by(|one, other| one.key.cmp(&other.key));
     bucket(LEASE, &mut leases.into_iter());
     bucket(META, &mut meta(state, format).into_iter());
@@ -93,7 +92,7 @@ fn alarm(alarm: &PbAlarmMember) -> Row {
     Row { key: alarm.encode_to_vec().into(), value: Vec::new().into() }
 }
 
-/// In the order of their names.
+/// Returns the rows of the `meta` bucket, sorted by key.
 fn meta(state: &State, format: Option<Version>) -> Vec<Row> {
     let compacted = Revision { main: state.store.compacted(), ..Revision::default() };
     let mut rows = Vec::new();
@@ -105,7 +104,7 @@ fn meta(state: &State, format: Option<Version>) -> Vec<Row> {
     rows
 }
 
-/// The state in a file, before a compaction that it still has to do; that one's revision comes with it.
+/// Decodes a database file. Also returns the revision of the scheduled compaction, which the caller must still apply.
 pub(super) fn read(file: &[u8]) -> Result<(StateDump, i64), NoState> {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");
@@ -114,7 +113,7 @@ pub(super) fn read(file: &[u8]) -> Result<(StateDump, i64), NoState> {
         stored.map_err(Unreadable::from)?;
         dump(&Database::open(&folder, &path).await?).await
     };
-    read.now_or_never().expect("memory answers at once")
+    read.now_or_never().expect("an in-memory store never blocks")
 }
 
 async fn rows(database: &Database, name: &str) -> Result<Vec<Row>, Unreadable> {
@@ -194,7 +193,7 @@ mod tests {
         })
     }
 
-    /// Some of everything.
+    /// Returns a state with keys, leases, a compaction, a user and an alarm.
     fn state() -> State {
         let grant = |id| Op::LeaseGrant(PbLeaseGrantRequest { id, ttl: 60 });
         let user = PbAuthUserAddRequest {
@@ -219,7 +218,7 @@ mod tests {
         for op in operations {
             let command = Command { request: 1, op: Some(op), asker: None };
             let applied = state.apply(&command, Version::new(3, 6, 16).quirks());
-            applied.expect("a request that is right");
+            applied.expect("a valid request");
         }
         state
     }
@@ -237,13 +236,13 @@ mod tests {
         }
     }
 
-    /// The judge of what is written here, where `ETCDUTL_BIN` names it.
+    /// Checks the file with real `etcdutl`, if `ETCDUTL_BIN` or `ETCDUTL_BIN_3_6` is set.
     #[test]
     fn etcds_own_program_takes_the_file() {
         let programs = ["ETCDUTL_BIN", "ETCDUTL_BIN_3_6"].into_iter();
         let programs: Vec<_> = programs.filter_map(std::env::var_os).collect();
         if programs.is_empty() {
-            println!("left out: no etcdutl is named");
+            println!("skipped: ETCDUTL_BIN and ETCDUTL_BIN_3_6 are not set");
         }
         for program in programs {
             let folder = tempfile::tempdir().expect("a folder");

@@ -1,9 +1,7 @@
-//! The first start of a member: which cluster it founds or joins, and as whom.
+//! The first start of a member without data: bootstraps a new cluster or joins an existing one, with etcd's validation
+//! errors.
 //!
-//! Owns: what a member without data asks the others, and every way in which they or its flags
-//! keep it from starting.
-//! Always holds: nothing is written before all of it is known.
-//! Deliberately does not know: what the member does with its place.
+//! Invariants: nothing is written to disk until all checks have passed.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -25,12 +23,12 @@ use super::{
     version::Version,
 };
 
-/// How long a founding member asks each peer whether it was there before.
+/// The per-peer timeout when a bootstrapping member checks whether it was already bootstrapped.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a joining member asks each peer for the member list.
+/// The per-peer timeout when a joining member fetches the member list.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The data dir of a member that has none yet.
+/// Creates the data directory of a member that has none, by bootstrapping or joining a cluster.
 pub(super) async fn first_data(
     process: &Process,
     config: &Config,
@@ -58,7 +56,7 @@ pub(super) async fn first_data(
     }
 }
 
-/// A founding member: refuses when a peer says that it was there before.
+/// Bootstraps a member of a new cluster. Fails if a peer reports that this member has started before.
 async fn found_new(
     process: &Process,
     config: &Config,
@@ -78,7 +76,7 @@ async fn found_new(
     Ok(found(own, &members))
 }
 
-/// A joining member: takes its ID from the list of the cluster that it joins.
+/// Joins an existing cluster, taking the member ID from that cluster's member list.
 async fn join_existing(
     process: &Process,
     config: &Config,
@@ -104,7 +102,8 @@ async fn join_existing(
     Ok(join(own, cluster_id, &existing))
 }
 
-/// The ID of each name, by peer URLs: the same text, or the same addresses behind other names.
+/// Maps each name in `--initial-cluster` to an existing member's ID. Peer URLs match if they are equal or resolve to
+/// the same addresses.
 async fn match_members(
     process: &Process,
     existing: &[PbMember],
@@ -139,7 +138,7 @@ async fn match_members(
     Ok(ids)
 }
 
-/// A joining member asks every other for its version, one after the other.
+/// Asks each other member in turn for the cluster version, and checks that this member is compatible.
 async fn check_versions(
     process: &Process,
     config: &Config,
@@ -183,7 +182,7 @@ async fn probe(
     }
 }
 
-/// The member list and cluster ID of the first peer that tells them.
+/// Returns the member list and cluster ID from the first peer that responds.
 async fn remote_members(
     process: &Process,
     config: &Config,
@@ -204,7 +203,7 @@ async fn remote_members(
     None
 }
 
-/// What a member advertises must be what the initial cluster says of it.
+/// Checks that the advertised peer URLs match this member's entry in `--initial-cluster`.
 async fn advertised_as_listed(
     process: &Process,
     config: &Config,

@@ -1,34 +1,31 @@
-//! What a member knows, seen without asking it.
+//! Reads a member's status directly, without an RPC, so that invariant checks can observe a cluster.
 //!
-//! Owns: the few facts by which somebody outside the world judges a cluster.
-//! Always holds: a glance changes nothing and takes no time; there is none of a member that does
-//! not serve clients.
-//! Deliberately does not know: whether an answer would find its way to whoever looks.
+//! Invariants: reading has no side effects and takes no simulated time. Only members that serve clients have a status.
+//! Network reachability is not considered.
 
 use super::member::Member;
 
-/// What a member would answer at this moment to `Status` and `MemberList`.
+/// The values that a member would currently return for `Status` and `MemberList`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Glance {
-    /// The cluster's ID.
     pub cluster: u64,
-    /// The member's own ID.
+    /// The member's ID.
     pub id: u64,
-    /// The leader's ID; 0 when it knows of none.
+    /// The leader's ID, or 0 if the member knows no leader.
     pub leader: u64,
-    /// Raft's term.
+    /// The current Raft term.
     pub term: u64,
-    /// Whether it is a learner.
+    /// Whether the member is a learner.
     pub learner: bool,
-    /// Index of the last log entry that it has applied.
+    /// The index of the last applied log entry.
     pub applied: u64,
-    /// Revision of its store.
+    /// The current revision of the key-value store.
     pub revision: i64,
-    /// Size of its database's file, in bytes.
+    /// The size of the database file in bytes.
     pub database: i64,
-    /// Its version.
+    /// The member's etcd version.
     pub version: String,
-    /// The members that it knows of: ID, name, whether it is a learner.
+    /// The member list, as tuples of ID, name and whether the member is a learner.
     pub members: Vec<(u64, String, bool)>,
 }
 

@@ -1,12 +1,9 @@
-//! How etcd derives the IDs of members and clusters.
-//!
-//! Owns: both hashes.
-//! Always holds: the same URLs, token and second give the IDs that real etcd would give.
+//! Derives member and cluster IDs exactly as etcd does.
 
 use sha1::{Digest, Sha1};
 
-/// The ID of a member. `added_at` is the Unix second of a `member add`, and `None` for members of
-/// the initial cluster; run-time additions use no token.
+/// Computes a member ID. `added_at` is the Unix time in seconds of a `member add`, which uses no token, or `None` for
+/// an initial member.
 #[must_use]
 pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
@@ -18,7 +15,7 @@ pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u6
     first_eight_bytes(text.as_bytes())
 }
 
-/// The ID of a cluster that starts with these members.
+/// Computes the cluster ID from the IDs of the initial members.
 #[must_use]
 pub fn cluster_id(members: impl IntoIterator<Item = u64>) -> u64 {
     let mut ids: Vec<u64> = members.into_iter().collect();

@@ -1,24 +1,23 @@
 //! A simulated, membership-aware etcd.
 //!
-//! Owns: members as processes: they start from etcd's own flags, environment or configuration file,
-//! keep their data on a [`Disk`], replicate among each other over the network, and serve clients
-//! the v3 API, with the timings, refusals and last words of the version that they are.
-//! Always holds: the same seed and the same world give the same run; what is not modelled is
-//! refused with "not modelled".
+//! Members are simulated processes. They read etcd's flags, environment or configuration file, store data on a
+//! [`Disk`], replicate over the network and serve the v3 API. Timings, errors and exit messages follow the member's
+//! etcd version.
 //!
-//! It is compared with real etcd 3.5.21 and 3.6.16 by the scripts in `tests/etcd`. Differences that
-//! are kept:
-//! - the database is what the log says. A real one is a file of its own, so a survivor that was
-//!   killed and then forced to a new cluster may know more than its log, and a member that joins it
-//!   then has other revisions; and how much fits into a quota follows from its pages;
-//! - connections do not share a bandwidth, and only members take time to copy a database: a snapshot
-//!   for a client comes at once;
-//! - a host has one interface: who listens on it is also reached by `localhost`;
-//! - v2, discovery and gateway are not modelled.
+//! Invariants: the same seed and world give the same run. Unsupported features fail with "not modelled".
 //!
-//! Reading order: [`member`] decides, as a synchronous machine over [`consensus`] (raft), [`state`]
-//! (what is replicated) and [`membership`] (who takes part). [`server`] gives it time and a network;
-//! [`peers`], [`rpc`] and [`web`] are its ports; [`startup`] brings it up and [`process`] ends it.
+//! The scripts in `tests/etcd` compare it with real etcd 3.5.21 and 3.6.16. Known differences:
+//! - The database is derived from the log. In real etcd it is a separate file, so a killed member restarted with
+//!   `--force-new-cluster` may have more data than its log, and members that join it then have different revisions.
+//!   Real quota usage also depends on the page layout.
+//! - Connections do not share bandwidth. Only copying a database between members takes time; a snapshot for a client is
+//!   instant.
+//! - A host has one interface, so every listener is also reachable on `localhost`.
+//! - The v2 API, discovery and the gateway are not modelled.
+//!
+//! Reading order: [`member`] is a synchronous state machine over [`consensus`] (Raft), [`state`] (the replicated state)
+//! and [`membership`]. [`server`] drives it with time and a network. [`peers`], [`rpc`] and [`web`] serve its ports.
+//! [`startup`] starts it and [`process`] stops it.
 
 mod auth;
 mod bootstrap;
@@ -63,28 +62,28 @@ use config::Config;
 use process::Process;
 use simulator_net::{HostId, Net, Resolve, clock::Clock, trace::Trace};
 
-/// What a member is started with.
+/// The arguments, environment, files and disks that a member is started with.
 #[derive(Clone, Debug)]
 pub struct Launch {
-    /// Command line; the program name in front may be missing.
+    /// The command line. The leading program name is optional.
     pub argv: Vec<String>,
-    /// Environment.
+    /// The environment variables.
     pub env: BTreeMap<String, String>,
-    /// Files that it can read, by absolute path.
+    /// The files that the process can read, by absolute path.
     pub files: BTreeMap<String, Vec<u8>>,
-    /// Disks by mount path. Data elsewhere is lost with the process.
+    /// The disks, by mount path. Data outside them is lost when the process exits.
     pub disks: BTreeMap<String, Disk>,
-    /// Which etcd it is.
+    /// The etcd version to simulate.
     pub version: Version,
-    /// All randomness of this process.
+    /// The seed for all randomness in this process.
     pub seed: u64,
-    /// Name in the trace, for example the pod's.
+    /// The name of the process in the trace, such as the pod name.
     pub label: String,
 }
 
 impl Launch {
-    /// The host of the first client URL that it listens on, with `localhost` as an address; `None`
-    /// when its configuration is none that it would start with.
+    /// Returns the host of the first `--listen-client-urls` entry, with `localhost` as `127.0.0.1`, or `None` if the
+    /// configuration is invalid.
     #[must_use]
     pub fn listens_on(&self) -> Option<String> {
         let config = Config::read(&self.argv, &self.env, &self.files, self.version).ok()?;
@@ -93,7 +92,7 @@ impl Launch {
     }
 }
 
-/// Starts a member on a host. It runs until it ends by itself or the host is killed.
+/// Starts a member on `host`. It runs until it exits or the host is killed.
 pub fn launch(
     net: Arc<dyn Net>,
     resolver: Arc<dyn Resolve>,

@@ -1,10 +1,8 @@
-//! What etcd has against somebody, or against a change of users and roles.
-//!
-//! Always holds: texts and codes are etcd's own (`api/v3rpc/rpctypes/error.go`).
+//! Authentication and authorization errors. Messages and codes match etcd's `api/v3rpc/rpctypes/error.go`.
 
 use tonic::{Code, Status};
 
-/// Why something was refused.
+/// An etcd authentication or authorization error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthFailure {
     #[error("etcdserver: root user does not exist")]
@@ -44,7 +42,7 @@ pub enum AuthFailure {
 }
 
 impl AuthFailure {
-    /// The gRPC code that goes with the message.
+    /// Returns the gRPC status code of this error.
     #[must_use]
     pub fn code(self) -> Code {
         match self {

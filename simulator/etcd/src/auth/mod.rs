@@ -1,9 +1,6 @@
-//! etcd's users, roles and permissions.
+//! etcd's auth store: users, roles and permissions, following `server/auth` and `apply_auth.go`.
 //!
-//! Owns: who may do what, and every change of that.
-//! Always holds: the rules are those of `server/auth` and `apply_auth.go` in etcd. A change makes every request void
-//! that was let in before it and is not applied yet.
-//! Deliberately does not know: who has asked; the connection or a token tells.
+//! Invariants: an auth change invalidates every request that was authenticated before it and is not yet applied.
 
 mod failure;
 mod ranges;
@@ -20,14 +17,14 @@ use etcd_client::proto::{
 pub use failure::AuthFailure;
 use ranges::covers;
 
-/// The user, and the role, that may do everything.
+/// The name of the user and the role that have all permissions.
 const ROOT: &str = "root";
 
-/// Kinds of permission: to read, to write, or both.
+/// Permission types, as in `authpb`. Higher values grant both read and write.
 const READ: i32 = 0;
 const WRITE: i32 = 1;
 
-/// Whoever has asked for something, and at which state of the users he was let in; 0 for nobody.
+/// The user who sent a request and the auth revision at which it was authenticated. Revision 0 means unauthenticated.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Asker {
     #[prost(string, tag = "1")]
@@ -36,7 +33,7 @@ pub(super) struct Asker {
     pub(super) revision: u64,
 }
 
-/// Users, roles, and whether anybody asks for them.
+/// The users, roles and login tokens, and whether authentication is enabled.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Auth {
     #[prost(bool, tag = "1")]
@@ -47,24 +44,24 @@ pub(super) struct Auth {
     users: BTreeMap<String, User>,
     #[prost(btree_map = "string, message", tag = "4")]
     roles: BTreeMap<String, Role>,
-    /// Whom a login was for, by its token.
+    /// Maps each login token to its user name.
     #[prost(btree_map = "string, string", tag = "5")]
     logins: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct User {
-    /// None for one who comes with a certificate only.
+    /// `None` for a user who authenticates only by certificate.
     #[prost(string, optional, tag = "1")]
     password: Option<String>,
-    /// Sorted.
+    /// The names of the user's roles, sorted.
     #[prost(string, repeated, tag = "2")]
     roles: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Role {
-    /// By their first keys.
+    /// Sorted by the start key of each range.
     #[prost(message, repeated, tag = "1")]
     permissions: Vec<Permission>,
 }
@@ -80,7 +77,7 @@ pub(super) struct Permission {
     pub(super) range_end: Vec<u8>,
 }
 
-/// A change of users, roles, or of whether anybody asks for them.
+/// A replicated change to the auth store.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct AuthChange {
     #[prost(oneof = "AuthOp", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
@@ -92,7 +89,7 @@ impl AuthChange {
         matches!(self.op, Some(AuthOp::Login(_)))
     }
 
-    /// A short description for the trace.
+    /// Returns a short description for the trace, or `None` for logins and password changes.
     pub(super) fn describe(&self) -> Option<String> {
         Some(match self.op.as_ref()? {
             AuthOp::Enable(true) => "enable authentication".to_owned(),
@@ -112,7 +109,7 @@ impl AuthChange {
 
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(super) enum AuthOp {
-    /// Whether it is to be on.
+    /// Enables (`true`) or disables authentication.
     #[prost(bool, tag = "1")]
     Enable(bool),
     #[prost(message, tag = "2")]
@@ -133,7 +130,7 @@ pub(super) enum AuthOp {
     RoleGrant(PbAuthRoleGrantPermissionRequest),
     #[prost(message, tag = "10")]
     RoleRevoke(PbAuthRoleRevokePermissionRequest),
-    /// Somebody has told the right password; his name and the token of his login.
+    /// A successful password login, with the user name and the new token.
     #[prost(message, tag = "11")]
     Login(Login),
 }
@@ -149,24 +146,24 @@ pub(super) struct Login {
 type Done = Result<(), AuthFailure>;
 
 impl Auth {
-    /// Goes up with every change.
+    /// Returns the auth revision, which increases with every change.
     pub(super) fn revision(&self) -> u64 {
         self.changes + 1
     }
 
-    /// Whoever has this name in his certificate.
+    /// Returns the caller identified by the certificate common name `name`.
     pub(super) fn by_certificate(&self, name: &str) -> Asker {
         Asker { user: name.to_owned(), revision: self.revision() }
     }
 
-    /// Whoever has this token.
+    /// Returns the caller that `token` was issued to.
     pub(super) fn by_token(&self, token: &str) -> Result<Asker, AuthFailure> {
         let token = token.trim_start_matches("Bearer ");
         let user = self.logins.get(token).ok_or(AuthFailure::BadToken)?;
         Ok(self.by_certificate(user))
     }
 
-    /// Whether that is his password.
+    /// Checks that `password` is the password of `user`.
     pub(super) fn check_password(&self, user: &str, password: &str) -> Done {
         if !self.enabled {
             return Err(AuthFailure::NotEnabled);
@@ -176,7 +173,7 @@ impl Auth {
         is_right.then_some(()).ok_or(AuthFailure::LoginFailed)
     }
 
-    /// Whether somebody may do everything.
+    /// Checks that the caller has the root role, if authentication is enabled.
     pub(super) fn check_root(&self, asker: &Asker) -> Done {
         if !self.enabled {
             return Ok(());
@@ -189,7 +186,7 @@ impl Auth {
         is_root.then_some(()).ok_or(AuthFailure::Denied)
     }
 
-    /// Whether somebody has said who he is.
+    /// Checks that the caller is authenticated, if authentication is enabled.
     pub(super) fn check_known(&self, asker: &Asker) -> Done {
         if self.enabled && asker.revision == 0 {
             return Err(AuthFailure::NoUser);
@@ -233,7 +230,7 @@ impl Auth {
         self.roles.keys().cloned().collect()
     }
 
-    /// The roles of a user, whom he himself may ask for.
+    /// Returns the roles of `user`. The caller must be that user or have the root role.
     pub(super) fn roles_of(&self, asker: &Asker, user: &str) -> Result<Vec<String>, AuthFailure> {
         if asker.user != user {
             self.check_root(asker)?;
@@ -242,7 +239,7 @@ impl Auth {
         Ok(user.roles.clone())
     }
 
-    /// What a role gives, which whoever has it may ask for.
+    /// Returns the permissions of `role`. The caller must have that role or the root role.
     pub(super) fn permissions(
         &self,
         asker: &Asker,

@@ -1,10 +1,10 @@
-//! Whether permissions together reach over a range of keys.
+//! Checks whether a set of permissions covers a key range.
 //!
-//! Always holds: an end that is empty stands for one key, and a zero byte for all that follow, as in etcd's requests.
+//! As in etcd's requests, an empty `range_end` means a single key, and a zero byte means all following keys.
 
 use super::Permission;
 
-/// The end of a range; None where it has none.
+/// Returns the exclusive end of a range, or `None` if it is unbounded.
 fn end_of(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
     match range_end {
         [] => Some([key, &[0]].concat()),
@@ -13,7 +13,7 @@ fn end_of(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Whether every key of the range is in one of these.
+/// Whether every key in the range is covered by one of `permissions`.
 pub(super) fn covers<'a>(
     permissions: impl Iterator<Item = &'a Permission>,
     key: &[u8],
@@ -29,7 +29,7 @@ pub(super) fn covers<'a>(
         let next = permissions.iter().filter(|(first, end)| {
             *first <= reached.as_slice() && end.as_ref().is_none_or(|end| *end > reached)
         });
-        // One without an end reaches furthest.
+        // An unbounded range extends furthest.
         let next = next.max_by_key(|(_, end)| (end.is_none(), end.clone()));
         match next {
             Some((_, None)) => return true,

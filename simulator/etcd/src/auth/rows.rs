@@ -1,7 +1,6 @@
-//! Users and roles as they stand in etcd's database.
+//! Encodes users and roles as rows of etcd's database, using the `authpb` messages.
 //!
-//! Owns: their messages (`authpb` in etcd), and what is not kept: nobody is logged in after a restore.
-//! Deliberately does not know: which tree they are in. Passwords stand there as they are, where etcd has hashes.
+//! Login tokens are not stored, so they do not survive a restore. Unlike in etcd, passwords are stored unhashed.
 
 use etcd_database::{AUTH_ENABLED, Row};
 use prost::Message as _;
@@ -41,7 +40,7 @@ fn row(key: &str, value: Vec<u8>) -> Row {
 }
 
 impl Auth {
-    /// Whether they are asked for, and how often that or they have changed.
+    /// Returns the rows of the `auth` bucket: the enabled flag and the auth revision.
     pub(crate) fn rows(&self) -> [Row; 2] {
         [
             row(AUTH_ENABLED, vec![self.enabled.into()]),
@@ -68,7 +67,7 @@ impl Auth {
         })
     }
 
-    /// What such rows say; None where they are no such rows.
+    /// Decodes the rows of the `auth`, `authUsers` and `authRoles` buckets. Returns `None` if a row is malformed.
     pub(crate) fn read(own: &[Row], users: &[Row], roles: &[Row]) -> Option<Self> {
         let mut auth = Self::default();
         for row in own {

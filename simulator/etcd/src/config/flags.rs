@@ -1,7 +1,6 @@
-//! The command line of etcd, as far as names and kinds of flags go.
+//! The names and types of etcd's flags in each version, and a parser that behaves like Go's `flag` package.
 //!
-//! Owns: which flags exist in which version, and how Go reads them.
-//! Always holds: a flag that this version of etcd does not have is refused as etcd refuses it.
+//! Invariants: a flag that the version does not have fails with etcd's error.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +8,7 @@ use crate::version::Quirks;
 
 use super::Refused;
 
-/// Flags of 3.5 and 3.6, from their `--help`.
+/// Flags that both etcd 3.5 and 3.6 have, from their `--help`.
 #[rustfmt::skip]
 const EVERYWHERE: &[&str] = &[
     "advertise-client-urls", "auth-token", "auth-token-ttl", "auto-compaction-mode",
@@ -47,14 +46,14 @@ const EVERYWHERE: &[&str] = &[
     "wal-dir"
 ];
 
-/// Flags that 3.6 dropped.
+/// Flags that etcd 3.6 removed.
 #[rustfmt::skip]
 const ONLY_IN_35: &[&str] = &[
     "enable-v2", "experimental-enable-v2v3", "proxy", "proxy-dial-timeout", "proxy-failure-wait",
     "proxy-read-timeout", "proxy-refresh-interval", "proxy-write-timeout"
 ];
 
-/// Flags that 3.6 brought.
+/// Flags that etcd 3.6 added.
 #[rustfmt::skip]
 const SINCE_36: &[&str] = &[
     "bootstrap-defrag-threshold-megabytes", "compact-hash-check-time", "compaction-batch-limit",
@@ -70,7 +69,7 @@ const SINCE_36: &[&str] = &[
     "warning-apply-duration", "warning-unary-request-duration", "watch-progress-notify-interval"
 ];
 
-/// Flags that need no value.
+/// Boolean flags, which need no value.
 #[rustfmt::skip]
 const SWITCHES: &[&str] = &[
     "auto-tls", "client-cert-auth", "discovery-insecure-skip-tls-verify",
@@ -86,7 +85,7 @@ const SWITCHES: &[&str] = &[
     "version"
 ];
 
-/// Flags whose value is a whole number.
+/// Flags that take an integer.
 #[rustfmt::skip]
 const NUMBERS: &[&str] = &[
     "election-timeout", "experimental-snapshot-catchup-entries", "heartbeat-interval",
@@ -94,7 +93,7 @@ const NUMBERS: &[&str] = &[
     "max-wals", "quota-backend-bytes", "snapshot-catchup-entries", "snapshot-count"
 ];
 
-/// What a flag takes.
+/// The value type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Switch,
@@ -102,7 +101,7 @@ pub(super) enum Kind {
     Text,
 }
 
-/// The kind of a flag; `None` when this version has no such flag.
+/// Returns the value type of a flag, or `None` if this etcd version does not have it.
 pub(super) fn kind(name: &str, quirks: Quirks) -> Option<Kind> {
     let of_version = if quirks.max_learners_flag { SINCE_36 } else { ONLY_IN_35 };
     if !EVERYWHERE.contains(&name) && !of_version.contains(&name) {
@@ -115,7 +114,7 @@ pub(super) fn kind(name: &str, quirks: Quirks) -> Option<Kind> {
     })
 }
 
-/// Reads a command line without its program name into values by flag.
+/// Parses the arguments, without the program name, into a map from flag name to value.
 pub(super) fn parse(
     arguments: &[String],
     quirks: Quirks,

@@ -1,9 +1,8 @@
-//! The configuration of one member: command line, environment or configuration file.
+//! Reads a member's configuration from flags, environment variables or a configuration file, with etcd's precedence,
+//! defaults and validation.
 //!
-//! Owns: precedence, defaults, and the checks that etcd makes before it starts.
-//! Always holds: a configuration that etcd refuses is refused with etcd's exit code and words; an
-//! option that would need what is not modelled is refused with "not modelled".
-//! Deliberately does not know: the state of the cluster, the data dir.
+//! Invariants: an invalid configuration fails with etcd's exit code and message. An unsupported option fails with "not
+//! modelled".
 
 mod flags;
 mod retention;
@@ -23,7 +22,7 @@ pub(super) use tls::{PeerTls, ServerTls};
 
 const DEFAULT_NAME: &str = "default";
 const MAX_REQUEST_BYTES: u64 = 1536 * 1024;
-/// Default of `--max-txn-ops`.
+/// The default of `--max-txn-ops`.
 const MAX_TXN_OPS: u64 = 128;
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
@@ -32,7 +31,7 @@ const DEFAULT_CATCH_UP: u64 = 5_000;
 const DEFAULT_COMPACT_HASH_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_ELECTION_MS: u64 = 50_000;
 
-/// Options that would change what a client or a peer sees, and are not modelled.
+/// Flags that the simulator rejects, because they affect clients or peers and are not modelled.
 const NOT_MODELLED: &[&str] = &[
     "auto-tls",
     "discovery",
@@ -44,10 +43,10 @@ const NOT_MODELLED: &[&str] = &[
     "wal-dir",
 ];
 
-/// What zap, etcd's logger, calls its levels; capitals do not matter.
+/// The level names of zap, etcd's logger. They are case-insensitive.
 const LOG_LEVELS: &[&str] = &["debug", "info", "warn", "error", "dpanic", "panic", "fatal"];
 
-/// A member's configuration.
+/// The parsed configuration of one etcd member.
 #[derive(Clone, Debug)]
 pub(super) struct Config {
     pub(super) name: String,
@@ -57,7 +56,7 @@ pub(super) struct Config {
     pub(super) listen_metrics: Vec<Url>,
     pub(super) advertise_peer: Vec<Url>,
     pub(super) advertise_client: Vec<Url>,
-    /// `name=url,...`; read only when there is no data yet.
+    /// `--initial-cluster` as `name=url,...`. Only used if the data directory is empty.
     pub(super) initial_cluster: String,
     pub(super) token: String,
     pub(super) existing: bool,
@@ -68,32 +67,32 @@ pub(super) struct Config {
     pub(super) skip_initial_ticks: bool,
     pub(super) force_new_cluster: bool,
     pub(super) quota: i64,
-    /// How history is compacted by itself, if it is.
+    /// The auto-compaction policy, if enabled.
     pub(super) compaction: Option<Compaction>,
-    /// Members compare their data after each compaction.
+    /// Whether members compare hashes after each compaction (`CompactHashCheck`).
     pub(super) compares_hashes: bool,
     /// `--compact-hash-check-time`: how often the leader looks for a new compaction to compare.
     pub(super) compact_hash_check_interval: Duration,
     /// `--corrupt-check-time`: how often the leader compares its current hash with its peers.
     pub(super) corrupt_check_interval: Option<Duration>,
     retention: String,
-    /// There is a mode for it.
+    /// Whether an auto-compaction mode is set, explicitly or by default.
     has_compaction_mode: bool,
-    /// Bytes of the largest request.
+    /// `--max-request-bytes`: the maximum size of a request.
     pub(super) max_request: usize,
-    /// Operations of the largest transaction.
+    /// `--max-txn-ops`: the maximum number of operations in a transaction.
     pub(super) max_txn_ops: usize,
     pub(super) snapshot_count: u64,
     pub(super) first_compaction: u64,
     pub(super) catch_up: u64,
     pub(super) max_learners: usize,
-    /// What clients who come over TLS are shown.
+    /// The TLS files for the client port.
     pub(super) tls: Option<ServerTls>,
-    /// The same for other members, and what this one shows to them.
+    /// The TLS files for incoming and outgoing peer connections.
     pub(super) peer_tls: Option<PeerTls>,
 }
 
-/// Why etcd would not start: exit code and what it prints.
+/// The exit code and output of an etcd that exits while reading its configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Refused {
     pub(super) code: i32,
@@ -114,8 +113,8 @@ impl Refused {
 }
 
 impl Config {
-    /// Reads a configuration as etcd does: a configuration file rules out everything else; else
-    /// flags go before environment.
+    /// Reads the configuration with etcd's precedence: a configuration file overrides everything, and otherwise flags
+    /// override environment variables.
     pub(super) fn read(
         argv: &[String],
         environment: &BTreeMap<String, String>,
@@ -141,8 +140,7 @@ impl Config {
         Ok(config)
     }
 
-    /// Whether automatic compaction can be told how much to keep. etcd looks at this after it has
-    /// opened its ports.
+    /// Validates `--auto-compaction-retention`. etcd does this only after opening its ports.
     pub(super) fn check_retention(&self) -> Result<(), String> {
         retention::check(&self.retention)?;
         if !self.has_compaction_mode && self.retention.parse::<i64>().is_err() {
@@ -151,18 +149,18 @@ impl Config {
         Ok(())
     }
 
-    /// Ticks of an election timeout.
+    /// Returns the election timeout in heartbeat ticks.
     pub(super) fn election_ticks(&self) -> usize {
         let ticks = self.election.as_millis() / self.heartbeat.as_millis().max(1);
         usize::try_from(ticks).unwrap_or(usize::MAX)
     }
 
-    /// How long a request may take: 5 s, and two elections.
+    /// Returns the request timeout: 5 s plus two election timeouts.
     pub(super) fn request_timeout(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.election
     }
 
-    /// How long dialling a peer may take: 1 s, and an election.
+    /// Returns the timeout for dialling a peer: 1 s plus one election timeout.
     pub(super) fn peer_dial_timeout(&self) -> Duration {
         Duration::from_secs(1) + self.election
     }
@@ -202,7 +200,7 @@ impl Config {
     }
 }
 
-/// Values by flag name, wherever they came from.
+/// Raw option values by flag name, from flags, the environment or a configuration file.
 struct Values {
     values: BTreeMap<String, String>,
     from_file: bool,
@@ -210,7 +208,7 @@ struct Values {
 
 impl Values {
     fn config(&self, quirks: Quirks) -> Result<Config, Refused> {
-        // An empty name is a name.
+        // An empty `--name` is used as is, not replaced by the default.
         let name = self.values.get("name").map_or(DEFAULT_NAME, String::as_str);
         let name = name.to_owned();
         let advertise_peer = self.urls("initial-advertise-peer-urls", DEFAULT_PEER_URL)?;
@@ -235,7 +233,7 @@ impl Values {
             listen_client,
             listen_metrics,
             advertise_client,
-            // An empty one has nobody in it.
+            // An empty `--initial-cluster` means no members, not the default.
             initial_cluster: self
                 .values
                 .get("initial-cluster")
@@ -338,8 +336,8 @@ impl Values {
             || self.switch("experimental-compact-hash-check-enabled", false)
     }
 
-    /// A positive duration flag, under its own or its experimental name. A configuration file
-    /// gives durations in nanoseconds.
+    /// Returns a positive duration flag, under its stable or `experimental-` name. Configuration files give durations
+    /// in nanoseconds.
     fn interval(&self, name: &str) -> Option<Duration> {
         let experimental = || self.values.get(&format!("experimental-{name}"));
         let text = self.values.get(name).or_else(experimental)?;
@@ -347,7 +345,7 @@ impl Values {
         interval.or_else(|| retention::duration(text)).filter(|interval| !interval.is_zero())
     }
 
-    /// 0 means the default, a negative value no quota at all.
+    /// Returns `--quota-backend-bytes`. 0 means the default, and a negative value means unlimited.
     fn quota(&self) -> i64 {
         match self.values.get("quota-backend-bytes").and_then(|value| value.parse::<i64>().ok()) {
             None | Some(0) => DEFAULT_QUOTA,
@@ -376,7 +374,7 @@ impl Values {
     }
 }
 
-/// Reads a configuration file. Keys that etcd does not know are passed over, as etcd does.
+/// Reads a YAML configuration file. Like etcd, it ignores unknown keys.
 fn read_file(
     path: &str,
     files: &BTreeMap<String, Vec<u8>>,
@@ -415,7 +413,7 @@ fn read_file(
     Ok(values)
 }
 
-/// Options that etcd reads from a file as a string and nothing else.
+/// Whether etcd requires this option to be a string in a configuration file.
 fn is_plain_text(name: &str) -> bool {
     name.ends_with("-urls") || matches!(name, "name" | "data-dir" | "initial-cluster")
 }

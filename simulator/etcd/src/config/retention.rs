@@ -1,10 +1,8 @@
-//! How much history automatic compaction keeps.
-//!
-//! Owns: the way in which etcd reads it: a whole number, or a duration as Go writes them.
+//! Parses `--auto-compaction-retention` as etcd does: an integer or a Go duration.
 
 use std::time::Duration;
 
-/// Units of time, and seconds in each.
+/// Go's duration units and their length in seconds.
 const UNITS: &[(&str, f64)] = &[
     ("ns", 1e-9),
     ("us", 1e-6),
@@ -16,16 +14,16 @@ const UNITS: &[(&str, f64)] = &[
     ("h", 3600.0),
 ];
 
-/// What history is compacted by itself.
+/// The retention policy of auto-compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compaction {
-    /// What is older than this.
+    /// Periodic mode: compacts history older than this.
     After(Duration),
-    /// All but this many revisions.
+    /// Revision mode: keeps this many revisions.
     Beyond(i64),
 }
 
-/// How long it keeps history, where it goes by time: a bare number means hours.
+/// Parses a retention period. A bare number means hours.
 pub(super) fn duration(text: &str) -> Option<Duration> {
     if let Ok(hours) = text.parse::<u32>() {
         return Some(Duration::from_secs(3600) * hours);
@@ -34,7 +32,7 @@ pub(super) fn duration(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// Whether etcd can read it, and in its words why not.
+/// Validates a retention value, and returns etcd's error message if it is invalid.
 pub(super) fn check(text: &str) -> Result<(), String> {
     if text.parse::<i64>().is_ok_and(|number| number >= 0) {
         return Ok(());
@@ -44,7 +42,7 @@ pub(super) fn check(text: &str) -> Result<(), String> {
         .map_err(|why| format!("error parsing CompactionRetention: time: {why} duration {text:?}"))
 }
 
-/// A duration as Go reads it; else what Go has against it.
+/// Parses a Go duration into seconds. The error is a fragment of Go's error message.
 fn seconds(text: &str) -> Result<f64, String> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1.0, rest),

@@ -1,6 +1,4 @@
-//! What a member's configuration says of TLS.
-//!
-//! Owns: the files that it names, and which options are modelled.
+//! The TLS options in a member's configuration.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +6,21 @@ use serde_json::Value;
 
 use super::{Refused, Values};
 
-/// Files for TLS among members, by path.
+/// The paths of the files for TLS between members.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerTls {
-    /// Towards those who come.
+    /// The files for incoming peer connections.
     pub(crate) server: ServerTls,
-    /// Certificate and key towards those where it comes.
+    /// The certificate and key for outgoing peer connections.
     pub(crate) client: (String, String),
 }
 
-/// Files for TLS, by path.
+/// The paths of the TLS files for a listener.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerTls {
     pub(crate) certificate: String,
     pub(crate) key: String,
-    /// Who signs for clients, if they have to show a certificate.
+    /// The trusted CA file, if client certificates are required.
     pub(crate) authorities: Option<String>,
 }
 
@@ -31,7 +29,8 @@ impl Values {
         Some(self.text(name, "")).filter(|path| !path.is_empty())
     }
 
-    /// With `peer-` in front of the names, the files for other members.
+    /// Returns the TLS files for the client port if the flag prefix `whose` is empty, or for the peer port if it is
+    /// `peer-`.
     pub(super) fn tls(&self, whose: &str) -> Option<ServerTls> {
         let file = |name: &str| self.file(&format!("{whose}{name}"));
         let asks = self.switch(&format!("{whose}client-cert-auth"), false);
@@ -53,7 +52,8 @@ impl Values {
     }
 }
 
-/// A section on TLS, by the names that its options have as flags: those for members begin with `peer-`.
+/// Converts a `*-transport-security` section of the configuration file to flag values. Peer options get the prefix
+/// `peer-`.
 pub(super) fn options(whose: &str, section: &Value) -> Result<BTreeMap<String, String>, Refused> {
     const MODELLED: [&str; 6] = [
         "cert-file",

@@ -1,9 +1,7 @@
-//! Applying committed entries.
+//! Applies committed Raft entries to the state and Raft's configuration, and responds to their proposers.
 //!
-//! Owns: what each entry does to the state, to raft's configuration, and to whoever asked for it.
-//! Always holds: an entry is applied once, in order; a change of members that is no longer valid is
-//! answered and otherwise passed over.
-//! Deliberately does not know: how the entry came to be committed.
+//! Invariants: each entry is applied once, in order. A membership change that is no longer valid returns an error and
+//! has no effect.
 
 use std::time::Duration;
 
@@ -27,14 +25,14 @@ impl Member {
             EntryType::EntryNormal => self.apply_command(entry, now),
             EntryType::EntryConfChange => self.apply_change(entry),
             EntryType::EntryConfChangeV2 => {
-                unreachable!("changes of members are proposed in raft's first form")
+                unreachable!("members never propose ConfChangeV2")
             }
         }
         self.applied = entry.index;
         self.replayed = None;
     }
 
-    /// A new leader's empty entry: from here on it may serve reads.
+    /// Handles a new leader's empty entry, after which the leader may serve reads.
     fn first_commit_in_term(&mut self) {
         if self.is_leader() {
             self.decide_cluster_version();
@@ -55,7 +53,7 @@ impl Member {
         }
         self.effects.revised |= self.state.store.revision() != revision;
         self.allocated = self.allocated.max(self.state.store.bytes());
-        // Each member has a quota of its own, and looks at it when it writes (etcd's `quotaApplierV3`).
+        // Each member checks its own quota on writes (etcd's `quotaApplierV3`).
         let writes = matches!(command.op, Some(Op::Put(_) | Op::Txn(_) | Op::LeaseGrant(_)));
         let is_full = writes && self.allocated >= self.config.quota;
         self.effects.full |= is_full && !self.state.has_alarm(NO_SPACE);
@@ -63,7 +61,7 @@ impl Member {
             if let (Some(what), Ok(_)) = (command.op.as_ref().and_then(Op::describe), &result) {
                 self.effects.lines.push(what);
             }
-            // Whoever asked may have given up.
+            // The caller may have dropped the receiver.
             let _ = asked.send(result);
         }
         // `mustDetectDowngrade` in etcd's `membership/cluster.go`.
@@ -80,13 +78,13 @@ impl Member {
             self.carry_out(&raw, change);
         }
         if self.stopped && self.coin(request) {
-            // A member that removes itself stops and answers at the same time, and whoever asked
-            // is told the members or "server stopped": both were seen, of leaders and followers.
+            // A member that removes itself races between stopping and responding, so the client gets the member list or
+            // "server stopped". Both were observed on leaders and followers.
             return;
         }
         if let Some(asked) = self.waiting.remove(&request) {
             let members = self.state.members.list();
-            // Whoever asked may have given up.
+            // The caller may have dropped the receiver.
             let _ = asked.send(result.map(|()| Applied::Members(members)));
         }
     }
@@ -115,7 +113,7 @@ pub(crate) fn decode_command(entry: &Entry) -> Command {
     Command::decode(entry.data.as_slice()).expect("members propose only commands they encoded")
 }
 
-/// A change of members, as raft has it and as etcd means it, and the request behind it.
+/// Decodes a membership change entry into Raft's `ConfChange`, the etcd-level change and the request ID.
 pub(crate) fn decode_change(entry: &Entry) -> (ConfChange, Change, u64) {
     let mut raw = ConfChange::default();
     raw.merge_from_bytes(&entry.data).expect("members propose only changes they encoded");
@@ -131,7 +129,7 @@ pub(crate) fn decode_change(entry: &Entry) -> (ConfChange, Change, u64) {
     (raw, change, context.request)
 }
 
-/// A change of members as raft wants it.
+/// Encodes a membership change as a Raft `ConfChange`.
 pub(crate) fn encode_change(change: &Change, request: u64) -> ConfChange {
     let (kind, node_id, member) = match change {
         Change::Add(member) if member.is_learner => {

@@ -1,12 +1,10 @@
-//! Ticks, as few as possible.
+//! Schedules Raft ticks with as few wake-ups as possible, so that idle time is cheap to simulate.
 //!
-//! Owns: which ticks of raft's clock are due, when the next one matters, and thinning: the leader of
-//! a calm cluster sends every fifth heartbeat only, and none while the whole world is at rest, because
-//! an hour of idling must cost little.
-//! Always holds: raft sees every tick that a process that was not frozen would see, in order, before
-//! it sees anything that happens later; what thinning adds to the time until a silent leader is
-//! replaced, half of it is taken for granted (a leader whose process dies is noticed at once).
-//! Deliberately does not know: timers; whoever drives the member asks for the next time.
+//! The leader of a quiet cluster sends only every fifth heartbeat, and none while the whole simulation is idle.
+//! Followers extend their election timeout by half the time between the remaining heartbeats, but notice immediately if
+//! the leader's process dies.
+//!
+//! Invariants: unless the process was frozen, Raft sees every tick, in order, before any later event.
 
 use std::time::Duration;
 
@@ -15,30 +13,30 @@ use raft::eraftpb::{Message, MessageType};
 use super::Member;
 use crate::membership::quorum;
 
-/// Heartbeats of a calm cluster are this far apart.
+/// The reduced heartbeat interval of a quiet cluster.
 const THIN: Duration = Duration::from_millis(500);
-/// After so long without anything but routine a cluster is calm.
+/// A cluster counts as quiet after this long with only routine messages.
 const CALM_AFTER: Duration = Duration::from_secs(2);
-/// A member that waits for nothing looks up this often.
+/// The number of ticks between wake-ups of a member that has no timer pending.
 const LOOK_UP: u64 = 50;
 
-/// The clock of one member's raft.
+/// The Raft tick schedule of one member.
 #[derive(Debug)]
 pub(super) struct Beats {
     heartbeat: Duration,
-    /// Time of the last tick.
+    /// The time of the last tick.
     last: Duration,
-    /// Ticks until something can happen. Time beyond them was spent frozen.
+    /// The ticks remaining until the planned wake-up. Any time beyond them means that the process was frozen.
     planned: u64,
-    /// Ticks so far.
+    /// The number of ticks so far.
     count: u64,
-    /// When something out of the ordinary was last sent or received, or a link changed.
+    /// The time of the last non-routine message or link change.
     busy_at: Duration,
-    /// When the leader was last heard of.
+    /// The time of the last message from the leader.
     heard_at: Duration,
-    /// Ticks until then do not count towards an election.
+    /// Ticks up to this time do not count towards the election timeout.
     grace_until: Duration,
-    /// Whether the world is at rest.
+    /// Whether the whole simulation is idle.
     rests: bool,
 }
 
@@ -56,7 +54,7 @@ impl Beats {
         }
     }
 
-    /// Leaves out the ticks that are due.
+    /// Skips all ticks that are due.
     fn skip(&mut self, now: Duration) {
         let missed = now.saturating_sub(self.last).as_micros() / self.heartbeat.as_micros().max(1);
         self.last += self.heartbeat * u32::try_from(missed).unwrap_or(u32::MAX);
@@ -66,7 +64,7 @@ impl Beats {
         self.busy_at = now;
     }
 
-    /// Whether `every` has passed again at this tick.
+    /// Whether a periodic task with interval `every` is due at this tick.
     pub(super) fn is_due(&self, every: Duration) -> bool {
         self.count.is_multiple_of(self.ticks(every))
     }
@@ -76,20 +74,20 @@ impl Beats {
         u64::try_from(ticks).unwrap_or(u64::MAX).max(1)
     }
 
-    /// Ticks until `every` will have passed again.
+    /// Returns the ticks until a periodic task with interval `every` is next due.
     fn until_due(&self, every: Duration) -> u64 {
         let every = self.ticks(every);
         every - self.count % every
     }
 
-    /// Counts the next tick if it is due, and tells its time.
+    /// Consumes the next tick if it is due, and returns its time.
     fn next(&mut self, now: Duration) -> Option<Duration> {
         let at = self.last + self.heartbeat;
         if at > now {
             return None;
         }
         if self.planned == 0 {
-            // The process was frozen: Go's tickers do not make up for what they missed.
+            // The process was frozen. Go's tickers drop missed ticks.
             self.skip(now);
             return None;
         }
@@ -101,10 +99,10 @@ impl Beats {
 }
 
 impl Member {
-    /// Lets the ticks happen that are due by now.
+    /// Runs all ticks that are due at `now`.
     pub(crate) fn pass_time(&mut self, now: Duration) {
         if self.stopped {
-            // Nothing is due any more; but whoever drives the member goes by the last tick.
+            // No ticks are due, but the driver computes the next wake-up from the last tick.
             self.beats.last = now;
         }
         while !self.stopped
@@ -114,7 +112,8 @@ impl Member {
         }
     }
 
-    /// Hears whether the world is at rest. Once it is not, everybody has just heard of everybody else.
+    /// Sets whether the whole simulation is idle. When idling ends, the member acts as if it had just received a
+    /// heartbeat.
     pub(crate) fn heed_rest(&mut self, rests: bool, now: Duration) {
         if std::mem::replace(&mut self.beats.rests, rests) && !rests {
             self.beats.skip(now);
@@ -124,7 +123,8 @@ impl Member {
         }
     }
 
-    /// Whether the world is at rest, and those are there whose heartbeats would say no more than that.
+    /// Whether heartbeats can be skipped: the simulation is idle, and this member is a quiet leader or is connected to
+    /// the leader.
     fn rests(&self, now: Duration) -> bool {
         let all_there = || match self.is_leader() {
             true => self.is_calm(now),
@@ -133,7 +133,7 @@ impl Member {
         self.beats.rests && all_there()
     }
 
-    /// When time must pass at the latest, if nothing else happens.
+    /// Returns the latest time at which the driver must call [`Self::run_due_ticks`].
     pub(crate) fn next_wake(&mut self) -> Duration {
         let ticks = self.ticks_until_something();
         self.beats.planned = ticks;
@@ -170,13 +170,13 @@ impl Member {
         self.beats.until_due(super::periodic::VERSIONS_EVERY)
     }
 
-    /// Whether a tick at this time counts towards an election, or a heartbeat.
+    /// Whether a tick at `at` advances Raft's election or heartbeat timer.
     pub(super) fn counts(&self, at: Duration) -> bool {
         (at > self.beats.grace_until || self.is_leader()) && !self.rests(at)
     }
 
-    /// Whether a linearizable read would be confirmed at once, as far as this member can know: it
-    /// leads and a majority is linked, or it has just heard of the leader that it is linked to.
+    /// Whether a linearizable read would probably be confirmed immediately: this member is the leader and is connected
+    /// to a quorum, or has recently heard from a connected leader.
     pub(crate) fn would_confirm_reads(&self, now: Duration) -> bool {
         if self.stopped || self.has_reads() {
             return false;
@@ -196,14 +196,14 @@ impl Member {
         self.leader() != 0 && linked(self.leader()) && is_fresh
     }
 
-    /// Whether nothing but routine has happened lately, with everybody there.
+    /// Whether all members are connected and have recently exchanged only routine messages.
     fn is_calm(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
         all_linked && now.saturating_sub(self.beats.busy_at) >= CALM_AFTER
     }
 
-    /// Takes the heartbeats out that a calm leader does not send.
+    /// Removes the heartbeats that a quiet leader skips from `messages`.
     pub(super) fn thin_out(&mut self, messages: &mut Vec<Message>, now: Duration) {
         if messages.iter().any(|message| !is_routine(message)) {
             self.beats.busy(now);
@@ -212,7 +212,7 @@ impl Member {
         }
     }
 
-    /// Notes that a message has come.
+    /// Updates the activity time and the election grace period for a received message.
     pub(super) fn heard(&mut self, message: &Message, now: Duration) {
         if !is_routine(message) {
             self.beats.busy(now);
@@ -227,8 +227,8 @@ impl Member {
         self.beats.grace_until = now + grace;
     }
 
-    /// Notes that the leader's process is gone: however long ago its last heartbeat came, the one
-    /// before the end would not have been longer ago than now.
+    /// Restarts the election timer when the leader disconnects. At the normal heartbeat rate, its last heartbeat would
+    /// have just arrived.
     pub(super) fn leader_fell_silent(&mut self, now: Duration) {
         if self.beats.grace_until > self.beats.heard_at {
             self.beats.grace_until = now;
@@ -237,13 +237,13 @@ impl Member {
     }
 }
 
-/// Whether a message says nothing but that the leader is there.
+/// Whether `message` is a heartbeat without a ReadIndex context.
 fn is_bare_heartbeat(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether a message is one of those that a cluster exchanges when all is well: heartbeats, reads
-/// and writes. What they bring about they bring about at once, without waiting for a heartbeat.
+/// Whether `message` is normal traffic of a healthy cluster: a heartbeat, read or write. These take effect without
+/// waiting for a heartbeat.
 fn is_routine(message: &Message) -> bool {
     use MessageType::{
         MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgPropose, MsgReadIndex,

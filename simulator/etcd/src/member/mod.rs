@@ -1,10 +1,8 @@
-//! One member: consensus, applied state and requests in progress, as a synchronous machine.
+//! One etcd member as a synchronous state machine, without I/O. Its inputs are time, messages, link changes and
+//! requests; its outputs are [`Effects`].
 //!
-//! Owns: everything a member knows and decides. Inputs are time, messages, links going up and
-//! down, and requests, each with the time; outputs are [`Effects`].
-//! Always holds: a request is answered at most once, and with [`Failure::Stopped`] when the member
-//! stops first; nothing is done after it has stopped.
-//! Deliberately does not know: sockets, tasks, how long the network takes.
+//! Invariants: a request is answered at most once, with [`Failure::Stopped`] if the member stops first. A stopped
+//! member does nothing.
 
 mod apply;
 mod beats;
@@ -37,11 +35,11 @@ use reads::Reads;
 pub(super) use apply::{decode_change, decode_command, encode_change};
 pub(super) use snapshots::{snapshot_of, state_of};
 
-/// The answer to a request, when it comes.
+/// Receives the response to a request.
 pub(super) type Answer<T> = oneshot::Receiver<Result<T, Failure>>;
 type Asked<T> = oneshot::Sender<Result<T, Failure>>;
 
-/// A member.
+/// The state machine of one etcd member: Raft, the applied state and pending requests.
 pub(super) struct Member {
     id: u64,
     version: Version,
@@ -50,10 +48,10 @@ pub(super) struct Member {
     raft: Consensus,
     state: State,
     applied: u64,
-    /// What the log of an earlier process showed to be committed, until more is applied.
+    /// The commit index replayed from disk at startup. Cleared when the next entry is applied.
     replayed: Option<u64>,
     snapshot_at: u64,
-    /// The database has grown by what the log does not hold.
+    /// Whether the database has grown through simulated padding, whose bytes are not in the log.
     has_grown: bool,
     allocated: i64,
     format: Option<Version>,
@@ -65,19 +63,19 @@ pub(super) struct Member {
     beats: Beats,
     leadership: Leadership,
     effects: Effects,
-    /// A sync has been announced and has not ended.
+    /// Whether a sync was requested through [`Effects::sync`] and has not completed.
     syncing: bool,
     stopped: bool,
 }
 
-/// What a member knows of its connection to a peer.
+/// An active stream from a peer: when it connected, and the peer's version.
 #[derive(Clone, Copy, Debug)]
 struct Link {
     since: Duration,
     version: Version,
 }
 
-/// The leader as last seen, and since when.
+/// The last observed leader and term, and the time of the election.
 #[derive(Clone, Copy, Debug, Default)]
 struct Leadership {
     leader: u64,
@@ -86,51 +84,51 @@ struct Leadership {
     elected_at: Duration,
 }
 
-/// What a member wants done to the world.
+/// Side effects that the member's driver must carry out.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
-    /// To be sent to other members.
+    /// Raft messages to send to peers.
     pub(super) messages: Vec<Message>,
-    /// The members or their URLs have changed.
+    /// Whether the membership or a member's URLs changed.
     pub(super) members_changed: bool,
-    /// The leader is another one now, or there is none any more.
+    /// Whether the leader changed or was lost.
     pub(super) leader_changed: bool,
-    /// The store has a new revision.
+    /// Whether the store has a new revision.
     pub(super) revised: bool,
-    /// A sync has begun, to be ended by [`Member::synced`] after this long.
+    /// The duration of a sync that has started. The driver calls [`Member::finish_sync`] after it.
     pub(super) sync: Option<Duration>,
-    /// What was written does not fit into this member's quota, and nobody has told the others of one yet.
+    /// Whether a write exceeded this member's quota while no NOSPACE alarm is active.
     pub(super) full: bool,
-    /// The process must end.
+    /// The reason why the process must exit, if any.
     pub(super) end: Option<End>,
-    /// For the trace.
+    /// Lines to add to the trace.
     pub(super) lines: Vec<String>,
 }
 
-/// Why a running member ends by itself.
+/// The reason why a running member exits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// It was removed from the cluster.
+    /// The member was removed from the cluster.
     Removed,
-    /// Its log does not hold what the leader knows it had.
+    /// The member's log lacks entries that it had acknowledged to the leader.
     LogLost { commit: u64, last: u64 },
-    /// Its disk has no room for what it has applied.
+    /// The disk is full.
     DiskFull,
-    /// The cluster has gone on to a later minor release.
+    /// The cluster version is a later minor release than this member's.
     LeftBehind(Version),
 }
 
-/// What a member needs to begin.
+/// The inputs of [`Member::start`].
 pub(super) struct Beginning {
     pub(super) id: u64,
     pub(super) version: Version,
     pub(super) config: Config,
     pub(super) seed: u64,
-    /// Milliseconds since 1970, so that requests of two runs are not confused.
+    /// The Unix time in milliseconds, which keeps request IDs unique across restarts.
     pub(super) unix_millis: u64,
     pub(super) dir: Dir,
     pub(super) data: DataDir,
-    /// Whether the data dir was made by this process.
+    /// Whether this process created the data directory.
     pub(super) is_first: bool,
     pub(super) state: State,
 }
@@ -223,30 +221,31 @@ impl Member {
         self.applied
     }
 
-    /// The gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
-    /// A process that finds no quorum has committed nothing, and applies what its log shows to be
-    /// committed; that may be less than what its database holds.
+    /// Returns the gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
+    ///
+    /// A process that has not reached quorum reports 0 committed and its log's commit index as applied, which may be
+    /// behind its database.
     pub(super) fn proposals(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.noted_commit(), applied)
     }
 
-    /// The process ends in order, and closes its log.
+    /// Syncs the log on a clean shutdown.
     pub(super) fn close(&mut self) {
         self.dir.update(DataDir::settle);
     }
 
-    /// Whose format the database has, as far as this release knows of such.
+    /// Returns the storage version of the database, if this etcd release reports one.
     pub(super) fn format(&self) -> Option<Version> {
         self.format.filter(|_| self.quirks().tells_storage)
     }
 
-    /// Size of the database file.
+    /// Returns the size of the database file in bytes.
     pub(super) fn allocated(&self) -> i64 {
         self.allocated
     }
 
-    /// The hash of all keys, if history was compacted up to this revision.
+    /// Returns the hash of all keys at `revision`, if that is the compact revision.
     pub(super) fn hash_at_compaction(&self, revision: i64) -> Option<u32> {
         let store = &self.state.store;
         (store.compacted() == revision).then(|| store.hash(revision))
@@ -259,14 +258,14 @@ impl Member {
         is_stored.then(|| (store.compacted(), store.hash(revision)))
     }
 
-    /// Changes what is in the database and nobody reads: a bit has flipped on the disk.
+    /// Simulates a bit flip in the database, which only a hash check detects.
     pub(super) fn damage(&mut self) {
         self.state.store.damage();
         self.dir.update(|dir| dir.damaged = true);
         self.effects.lines.push("a bit has flipped".to_owned());
     }
 
-    /// Gives back the space that compaction freed.
+    /// Shrinks the database file by the space that compaction freed.
     pub(super) fn defragment(&mut self) {
         self.allocated = self.state.store.bytes();
         let allocated = self.allocated;
@@ -274,12 +273,12 @@ impl Member {
         self.effects.lines.push("defragment".to_owned());
     }
 
-    /// Proposes a command; `None` while there is no leader to take it.
+    /// Proposes an internal command. Returns `None` if there is no leader or the member has stopped.
     pub(super) fn propose(&mut self, op: Op) -> Option<Answer<Applied>> {
         self.propose_for(op, None)
     }
 
-    /// The same for somebody who may not be allowed to.
+    /// Proposes a command on behalf of `asker`, whose permissions are checked when it is applied.
     pub(super) fn propose_for(&mut self, op: Op, asker: Option<Asker>) -> Option<Answer<Applied>> {
         let request = self.take_request_id();
         let command = Command { request, op: Some(op), asker };
@@ -295,7 +294,7 @@ impl Member {
         self.advance(now);
     }
 
-    /// Takes a message from a peer.
+    /// Processes a Raft message from a peer.
     pub(super) fn step(&mut self, message: Message, now: Duration) {
         if self.stopped {
             return;
@@ -312,7 +311,7 @@ impl Member {
         self.advance(now);
     }
 
-    /// The sync announced by [`Effects::sync`] has ended.
+    /// Completes the sync requested through [`Effects::sync`].
     pub(super) fn synced(&mut self, now: Duration) {
         if self.stopped || !self.raft.is_syncing() {
             return;
@@ -323,14 +322,14 @@ impl Member {
         self.advance(now);
     }
 
-    /// A stream from a peer is up.
+    /// Records that the stream from `peer` is connected.
     pub(super) fn link_up(&mut self, peer: u64, version: Version, now: Duration) {
         self.beats.busy(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
         self.links.insert(peer, Link { since, version });
     }
 
-    /// The stream from a peer is broken.
+    /// Records that the stream from `peer` is disconnected.
     pub(super) fn link_down(&mut self, peer: u64, now: Duration) {
         if self.links.remove(&peer).is_none() {
             return;
@@ -341,7 +340,7 @@ impl Member {
         }
     }
 
-    /// A message could not be sent.
+    /// Reports to Raft that a message to `peer` could not be sent.
     pub(super) fn unreachable(&mut self, peer: u64, was_snapshot: bool) {
         self.raft.report_unreachable(peer);
         if was_snapshot {
@@ -349,22 +348,22 @@ impl Member {
         }
     }
 
-    /// A snapshot was written to a peer's stream.
+    /// Reports to Raft that a snapshot was sent to `peer`.
     pub(super) fn snapshot_sent(&mut self, peer: u64, now: Duration) {
         self.raft.report_snapshot(peer, true);
         self.advance(now);
     }
 
-    /// A peer says that this member was removed.
+    /// Stops the member after a peer reported that it was removed.
     pub(super) fn told_removed(&mut self) {
         self.stop(End::Removed);
     }
 
-    /// Ends every request in progress.
+    /// Stops the member and fails all pending requests with [`Failure::Stopped`].
     pub(super) fn fail_requests(&mut self) {
         self.stopped = true;
         for (_, asked) in std::mem::take(&mut self.waiting) {
-            // Whoever asked may have gone.
+            // The caller may have dropped the receiver.
             let _ = asked.send(Err(Failure::Stopped));
         }
         self.reads.fail_all(&Failure::Stopped);
@@ -374,7 +373,7 @@ impl Member {
         std::mem::take(&mut self.effects)
     }
 
-    /// Lets raft go on until it waits for a sync, a message or a tick.
+    /// Processes Raft's output until Raft waits for a sync, a message or a tick.
     pub(super) fn advance(&mut self, now: Duration) {
         if self.stopped {
             return;
@@ -439,7 +438,7 @@ impl Member {
         }
     }
 
-    /// What a request that ran out of time is told (etcd guesses at the reason).
+    /// Returns the error for a timed-out request, guessing the cause as etcd does.
     pub(super) fn timeout_reason(&self, started: Duration) -> Failure {
         let elected_at = self.leadership.elected_at;
         let lost_before = elected_at.saturating_sub(2 * self.config.election);
@@ -462,7 +461,7 @@ impl Member {
         }
     }
 
-    /// Heads or tails, for what depends on which of two threads of etcd is faster.
+    /// Returns a deterministic coin flip, for outcomes that depend on a race between goroutines in etcd.
     pub(super) fn coin(&self, what: u64) -> bool {
         mix(self.next_request ^ what) & 1 == 0
     }
@@ -480,7 +479,7 @@ impl Member {
     }
 }
 
-/// The first request ID of a run, as etcd makes it: member, time, and room to count.
+/// Returns the first request ID of a process. As in etcd, it combines the member ID, the time and a counter.
 fn first_request(member: u64, unix_millis: u64) -> u64 {
     (mix(member) << 48) | ((unix_millis & 0xff_ffff_ffff) << 8)
 }
