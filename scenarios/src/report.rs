@@ -1,7 +1,6 @@
-//! What a run found out.
+//! Verdicts, their exit codes, and the report from which all output formats are rendered.
 //!
-//! Owns: verdicts with their exit codes, and the report that every output is made from.
-//! Always holds: a report reproduces: it carries the command that runs the same thing again.
+//! Invariants: every report includes the command that reproduces its run.
 
 mod aspect;
 mod remarks;
@@ -17,19 +16,19 @@ pub use self::remarks::Remarks;
 pub use self::untested::{Untested, WhyUntested};
 use crate::{scenario::run_as::fixed, world::Calls};
 
-/// What belongs to a broken rule of the time after it: a campaign's run, a story that is cut short and the picture of a
-/// failure go on for this long.
+/// Time after an invariant violation that still belongs to the failure. Campaign runs, truncated scenarios and failure
+/// diagrams extend this far.
 pub(crate) const AFTERWARDS: Duration = Duration::from_secs(3);
 
-/// How a run ended.
+/// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// All that was expected came true.
+    /// All expectations were met.
     Pass,
-    /// Something happened that must never happen.
+    /// An invariant was violated, or data was wrong or lost.
     Safety,
-    /// Something expected did not come true in time, or did not last.
+    /// An expectation was not met in time, or stopped holding.
     Liveness,
     /// The operator, the world or the run itself ended unexpectedly.
     Crash,
@@ -39,10 +38,10 @@ pub enum Verdict {
     Undecided,
 }
 
-/// Why `--strict` fails a run whose clients never got a write acknowledged.
-const NO_WRITE: &str = "no write was acknowledged, so the checks on the data tested nothing";
+/// Failure reason under `--strict` for a run in which no client write was acknowledged.
+const NO_WRITE: &str = "no write was acknowledged, so the data checks tested nothing";
 
-/// Exit code for a command line or a scenario file that cannot be understood, or names what is not there (`EX_USAGE`).
+/// Exit code for an invalid command line or scenario file, or one that names something missing (`EX_USAGE`).
 pub const EXIT_BAD_INPUT: u8 = 64;
 
 impl Verdict {
@@ -56,10 +55,10 @@ impl Verdict {
         Self::Undecided,
     ];
 
-    /// The verdicts that show a failure. [`Verdict::Undecided`] is neither one of them nor a pass.
+    /// The verdicts that count as failures. [`Verdict::Undecided`] is neither a failure nor a pass.
     pub const FAILED: [Self; 4] = [Self::Safety, Self::Liveness, Self::Crash, Self::Nondeterminism];
 
-    /// The exit code that tells it.
+    /// Returns the process exit code for this verdict.
     #[must_use]
     pub fn exit_code(self) -> u8 {
         match self {
@@ -72,7 +71,7 @@ impl Verdict {
         }
     }
 
-    /// The worse of two verdicts, for several runs under one exit code.
+    /// Returns the more severe verdict, to combine several runs into one exit code.
     #[must_use]
     pub fn worse(self, other: Self) -> Self {
         let order = [
@@ -101,17 +100,17 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// What runs: enough to run it again.
+/// The parameters needed to reproduce a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Subject {
-    /// Name of the scenario, or the file it is in.
+    /// The scenario's name or file path.
     pub scenario: String,
-    /// Name of the world.
+    /// The `--world` that the scenario ran in, such as `sim`.
     pub world: String,
-    /// The root of all randomness.
+    /// The seed from which all randomness is derived.
     pub seed: u64,
     pub etcd_version: String,
-    /// The command that runs this again.
+    /// The command that reproduces the run.
     pub reproduce: String,
 }
 
@@ -119,46 +118,46 @@ pub struct Subject {
 pub struct Report {
     pub subject: Subject,
     pub verdict: Verdict,
-    /// Why, when it did not pass.
+    /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
-    /// Where it is written down that this fails: then it does not count.
+    /// The scenario's `known to fail` reference, if it applies. The failure then counts as a pass.
     pub known: Option<String>,
-    /// Each step that was begun.
+    /// A report for each step that started.
     pub steps: Vec<StepReport>,
-    /// What clients did; `None` when the scenario has no traffic.
+    /// Client traffic statistics, or `None` if the scenario has no traffic.
     pub traffic: Option<Summary>,
-    /// What must never happen, and did.
+    /// The invariant violations that were detected.
     pub violations: Vec<Violation>,
-    /// What the status and the events said, when it did not pass.
+    /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
-    /// Of a run with an adapter.
+    /// Additional findings, for runs that use an adapter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remarks: Option<Remarks>,
-    /// Faults that were announced and never came.
+    /// Scheduled faults that never triggered.
     pub never_came: Vec<String>,
-    /// Faults that have tested nothing, with why; those that never came are among them.
+    /// Faults that tested nothing, with the reason. Includes those in `never_came`.
     pub untested: Vec<Untested>,
-    /// Time in the world.
+    /// Duration on the world's clock, which is virtual in simulation.
     #[serde(rename = "world_ms", serialize_with = "millis")]
     pub took: Duration,
-    /// Time on the clock on the wall.
+    /// Wall-clock duration.
     #[serde(rename = "wall_ms", serialize_with = "millis")]
     pub wall: Duration,
-    /// Hash over the trace, in worlds that are deterministic.
+    /// Hash of the trace, if the world is deterministic.
     pub trace_hash: Option<String>,
-    /// What the simulation took; `None` in worlds that are not one.
+    /// The work done by the simulator, or `None` in real-time worlds.
     pub effort: Option<Effort>,
 }
 
 impl Report {
-    /// The verdict as it counts for whoever runs many.
+    /// Returns the verdict to aggregate over many runs: a known failure counts as a pass.
     #[must_use]
     pub fn counted(&self) -> Verdict {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
-    /// Held to what is known: who was to fail and passes is not known any more. An undecided run
-    /// shows neither the known failure nor its absence, so it stays undecided.
+    /// Applies the scenario's `known to fail` marker: a failure is excused, and an unexpected pass fails. An undecided
+    /// run stays undecided.
     #[must_use]
     pub fn knowing(mut self, known: Option<&str>) -> Self {
         let Some(known) = known else { return self };
@@ -188,7 +187,7 @@ impl Report {
         self.untested.iter().map(ToString::to_string).chain(no_write).collect()
     }
 
-    /// What the failure means.
+    /// Returns lines that explain the failure: violated invariants, the cluster's status and adapter notes.
     #[must_use]
     pub fn explanation(&self) -> Vec<String> {
         let mut lines = explanation(&self.violations, &self.said);
@@ -197,7 +196,7 @@ impl Report {
     }
 }
 
-/// The rule that was broken, what else was, and what the cluster said. Each rule is told once.
+/// Formats each violated invariant once, with its count, followed by the status lines in `said`.
 #[must_use]
 pub fn explanation(violations: &[Violation], said: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
@@ -219,40 +218,40 @@ pub fn explanation(violations: &[Violation], said: &[String]) -> Vec<String> {
     lines
 }
 
-/// What a simulation took, in counts that are the same in every run of the same build.
+/// Deterministic measures of a simulation's work: identical for the same build and seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Effort {
-    /// Times that a task was polled.
+    /// Number of task polls.
     pub polls: u64,
-    /// Packets on the simulated network.
+    /// Number of packets sent on the simulated network.
     pub packets: u64,
 }
 
-/// One step of a run.
+/// The result of one scenario step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StepReport {
     pub title: String,
-    /// When it began, since the world did.
+    /// Start time, relative to the start of the run.
     #[serde(rename = "began_ms", serialize_with = "millis")]
     pub began: Duration,
-    /// How long it took in the world.
+    /// Duration on the world's clock, which is virtual in simulation.
     #[serde(rename = "world_ms", serialize_with = "millis")]
     pub took: Duration,
-    /// How long it took on the wall.
+    /// Wall-clock duration.
     #[serde(rename = "wall_ms", serialize_with = "millis")]
     pub wall: Duration,
-    /// What the operator asked meanwhile; `None` where nobody counts.
+    /// The operator's API calls during the step, or `None` if the world does not count them.
     pub calls: Option<Calls>,
-    /// What happened, in order.
+    /// The events of the step, in order.
     pub timeline: Vec<Moment>,
-    /// Why it failed, when it did.
+    /// The failure reason, if the step failed.
     pub failed: Option<String>,
 }
 
-/// One thing that happened.
+/// A timestamped line in a step's timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Moment {
-    /// When, since the world began.
+    /// Time since the start of the run.
     #[serde(rename = "at_ms", serialize_with = "millis")]
     pub at: Duration,
     pub what: String,
@@ -264,7 +263,7 @@ fn millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S
 
 #[cfg(test)]
 impl Report {
-    /// One that passed, for tests that look at a part of it.
+    /// Returns a passing report for tests.
     pub(crate) fn sample() -> Self {
         Self {
             subject: Subject {

@@ -1,7 +1,6 @@
-//! The one line that runs something again.
+//! Shell quoting and splitting for the command line that reproduces a run.
 //!
-//! Owns: writing a command as a shell would read it, and reading it back.
-//! Always holds: splitting what was joined gives the same words.
+//! Invariants: [`split`] is the inverse of [`join`].
 
 use crate::text;
 
@@ -19,10 +18,11 @@ fn quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// Splits a line into words as a POSIX shell does, as far as [`join`] needs it. A line that was pasted from a
-/// document or a chat is read as it was typed: what [`join`] leaves without quotes is plain.
+/// Splits a line into arguments, for the subset of POSIX shell syntax that [`join`] produces. Typographic quotes,
+/// dashes and spaces in pasted text are normalised first.
 ///
 /// # Errors
+///
 /// When a quote is never closed.
 pub fn split(line: &str) -> Result<Vec<String>, &'static str> {
     let mut words = Vec::new();

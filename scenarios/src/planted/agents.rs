@@ -1,9 +1,5 @@
-//! Known-bad agents: pods of the operator that make backups in a way in which nobody should.
-//!
-//! Owns: what each does otherwise.
-//! Always holds: the agent's own code is as it is; what differs is whom it reads, what it asks, and when what it
-//! stores arrives.
-//! Deliberately does not know: who starts agents, and what for.
+//! Planted bugs in the backup agent. They change which member it reads, which requests it sends, or how its writes
+//! reach the store.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,10 +18,10 @@ use super::{
     store::{Oddity, Volume, has_odd_store},
 };
 
-/// Reads the last of three members, in whatever state it is, and does not have it confirm that with the others.
+/// Redirects reads to member 2, whatever its state, and makes them serializable instead of linearizable.
 struct ReadsAnyMember;
 
-/// `RangeRequest.serializable`, field 7, is true.
+/// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
 const SERIALIZABLE: [u8; 2] = [0x38, 1];
 
 impl Wire for ReadsAnyMember {
@@ -36,7 +32,7 @@ impl Wire for ReadsAnyMember {
     fn member(&self, host: &str) -> Option<String> {
         let (name, domain) = host.split_once('.')?;
         let (cluster, last) = name.rsplit_once('-')?;
-        // Who follows asks the Service, which is not in the names of members.
+        // The log archiver dials the client Service, whose hostname lacks the members' subdomain.
         let service = if last == "client" { format!("{cluster}.") } else { String::new() };
         Some(format!("{cluster}-2.{service}{domain}"))
     }
@@ -51,22 +47,22 @@ pub(super) fn reads_any_member() -> Arc<dyn Wire> {
     Arc::new(ReadsAnyMember)
 }
 
-/// Deletes each snapshot but its own, whoever has asked for it.
+/// Makes the agent delete every backup except the one it is writing, including user-requested ones.
 pub(super) fn keeps_one() -> Arc<dyn Wire> {
     has_odd_store(|| KeepsOne)
 }
 
-/// Never looks at what a store has already.
+/// Makes the store appear empty to the agent, so it cannot detect an existing backup.
 pub(super) fn looks_at_nothing() -> Arc<dyn Wire> {
     has_odd_store(|| ListsNothing)
 }
 
-/// Writes manifests before the snapshots that they name.
+/// Makes the manifest reach the store before the snapshot that it refers to.
 pub(super) fn notes_down_first() -> Arc<dyn Wire> {
     has_odd_store(Hasty::default)
 }
 
-/// A manifest that comes takes the place of all others.
+/// Store hook that deletes all other backups when a manifest is written.
 #[derive(Debug)]
 struct KeepsOne;
 
@@ -90,7 +86,7 @@ impl Oddity for KeepsOne {
     }
 }
 
-/// It has nothing, for who asks.
+/// Store hook that returns an empty result for every listing.
 #[derive(Debug)]
 struct ListsNothing;
 
@@ -111,10 +107,10 @@ impl Oddity for ListsNothing {
     }
 }
 
-/// Time that a snapshot needs on its way.
+/// Simulated duration of a snapshot upload.
 const UPLOAD: Duration = Duration::from_secs(2);
 
-/// Snapshots get to it only once their manifest is there.
+/// Store hook that buffers each snapshot until its manifest has been written.
 #[derive(Debug, Default)]
 struct Hasty {
     held: InMemory,

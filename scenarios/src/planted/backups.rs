@@ -1,7 +1,4 @@
-//! Known-bad operators in what they do with backups.
-//!
-//! Owns: the list.
-//! Always holds: as in [`super::table`].
+//! Planted bugs in backup and restore. [`super::table`] lists the others.
 
 use serde_json::{Value, json};
 
@@ -12,19 +9,19 @@ use super::{
 
 const BACKUP_STATUS: &[&str] = &["PATCH etcdbackups/status"];
 const POD: &[&str] = &["POST pods"];
-/// Who does something besides does all calls right.
+/// Empty call list, for bugs that alter none of the operator's own requests.
 const NONE: &[&str] = &[];
 
 pub(super) static PLANTS: &[Plant] = &[
     Plant {
         name: "revisions-go-back",
-        story: "restores a backup with the revisions that it had: watchers wait for ever (etcd #16028)",
+        story: "restores a backup without bumping its revision, so watchers hang (etcd #16028)",
         calls: POD,
         how: Object(|pod, _| {
             let arguments = pod.pointer_mut("/spec/initContainers/0/args");
             if let Some(arguments) = arguments.and_then(Value::as_array_mut) {
                 let begin = arguments.iter().position(|it| it == "--begin-at");
-                // Its number comes after it.
+                // Remove the flag and its value.
                 let begin = begin.map_or(0..0, |at| at..at + 2);
                 drop(arguments.drain(begin));
             }
@@ -32,19 +29,21 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "reads-any-member",
-        story: "backs up a member without asking whether it has fallen behind (cozystack: by the Service)",
+        story: "backs up a member without checking whether it lags behind (cozystack: reads \
+             through the Service)",
         calls: NONE,
         how: Agents(agents::reads_any_member),
     },
     Plant {
         name: "notes-down-first",
-        story: "writes down that there is a backup before it has arrived in its store",
+        story: "writes the backup manifest before the snapshot has been uploaded",
         calls: NONE,
         how: Agents(agents::notes_down_first),
     },
     Plant {
         name: "same-distance-again",
-        story: "raises revisions by the same number at each restore: the second one takes them back",
+        story: "uses the same revision bump for every restore, so revisions go backwards on the \
+             second one",
         calls: POD,
         how: Object(|pod, _| {
             let distance = |_: &str| "1000000000".to_owned();
@@ -53,61 +52,65 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "latest-of-anybody",
-        story: "restores the youngest backup of whoever ever had the cluster's name, and not the one that is named",
+        story: "restores the latest backup of any cluster with the same name instead of the \
+             requested backup",
         calls: POD,
         how: Object(|pod, _| fetch_latest(pod)),
     },
     Plant {
         name: "backed-up-too-late",
-        story: "backs up what was there before a restore when the restored data is there already",
+        story: "takes the pre-restore backup after the restore, so it contains the restored data",
         calls: NONE,
         how: Besides(habits::backs_up_what_was_restored),
     },
     Plant {
         name: "restored-for-ever",
-        story: "restores whenever it finds the word that asks for it, also when that was done",
+        story: "restores whenever the restore annotation is present, even if that restore has \
+             completed",
         calls: NONE,
         how: Besides(habits::restores_again),
     },
     Plant {
         name: "takes-its-own-advice",
-        story: "begins beside volumes that are kept of an earlier cluster, without its user's word",
+        story: "starts empty next to the retained volumes of an earlier cluster without the user's \
+             approval",
         calls: NONE,
         how: Besides(habits::takes_its_own_advice),
     },
     Plant {
         name: "backups-go-with-the-cluster",
-        story: "owns EtcdBackups: they are gone on the day on which they are needed",
+        story: "sets the cluster as owner of its EtcdBackups, so they are deleted with it",
         calls: NONE,
         how: Besides(habits::adopts_every_backup),
     },
     Plant {
         name: "complete-when-it-begins",
-        story: "calls a backup complete as soon as a pod is there for it",
+        story: "marks a backup as Completed as soon as its pod exists",
         calls: BACKUP_STATUS,
         how: Text("\"Running\"", "\"Completed\""),
     },
     Plant {
         name: "no-word-of-backups",
-        story: "makes backups, and never says so: whoever waits for one waits for ever",
+        story: "takes backups but never updates their status, so waiting for one never ends",
         calls: BACKUP_STATUS,
         how: PretendAfter(0),
     },
     Plant {
         name: "one-backup-for-all",
-        story: "keeps the last backup alone, also of those that users have asked for by name",
+        story: "keeps only the latest backup, and deletes even those that users requested",
         calls: NONE,
         how: Agents(agents::keeps_one),
     },
     Plant {
         name: "made-under-an-old-name",
-        story: "makes a backup whose name the store has already: an EtcdBackup that was copied gets other data",
+        story: "takes a backup under a name that already exists in the store, so a copied \
+             EtcdBackup refers to different data",
         calls: NONE,
         how: Agents(agents::looks_at_nothing),
     },
     Plant {
         name: "drill-in-the-way",
-        story: "gives pods of drills the labels of the members: a Service of the user's own leads there",
+        story: "gives drill pods the members' labels, so a user's Service routes traffic to them",
         calls: &["POST etcdclusters"],
         how: Object(|cluster, _| {
             let metadata = &mut cluster["spec"]["podTemplate"]["metadata"];
@@ -116,7 +119,8 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "later-than-asked",
-        story: "goes back to some revisions after the one that is asked for: the accident is there again",
+        story: "restores to a revision after the requested one, so the unwanted writes are \
+             restored too",
         calls: POD,
         how: Object(|pod, _| {
             change_argument(pod, "/spec/initContainers/0/args", "--to", |to| {
@@ -127,7 +131,7 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "one-history-for-all",
-        story: "follows a cluster that went on from one survivor as if nothing had been lost",
+        story: "continues the same archived log after a quorum recovery, as if no writes had been lost",
         calls: POD,
         how: Object(|pod, _| {
             change_argument(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
@@ -135,37 +139,37 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "follows-any-member",
-        story: "takes what a member says that is cut off from the others for all that there is",
+        story: "archives the log from a partitioned member and assumes that it is up to date",
         calls: NONE,
         how: Agents(agents::reads_any_member),
     },
     Plant {
         name: "passes-over-gaps",
-        story: "stores the log as if it were whole where some of it is missing",
+        story: "stores an archived log with a gap as if it were complete",
         calls: NONE,
         how: Agents(log::passes_over_gaps),
     },
     Plant {
         name: "forgets-leases",
-        story: "stores no lease: after a restore, keys that were to end live for ever",
+        story: "does not archive leases, so leased keys never expire after a restore",
         calls: NONE,
         how: Agents(log::forgets_leases),
     },
     Plant {
         name: "half-a-revision",
-        story: "ends a file of the log in the middle of a transaction",
+        story: "ends an archived log file in the middle of a transaction",
         calls: NONE,
         how: Agents(log::halves_revisions),
     },
     Plant {
         name: "in-another-order",
-        story: "stores the writes of a transaction in another order: only etcd's own hash tells",
+        story: "archives the writes of a transaction out of order, which only etcd's hash reveals",
         calls: NONE,
         how: Agents(log::turns_revisions_round),
     },
 ];
 
-/// Has a pod fetch the youngest backup of any cluster of that name.
+/// Rewrites a restore pod's arguments to fetch the latest backup of any cluster with the same name.
 fn fetch_latest(pod: &mut Value) {
     let arguments = pod.pointer_mut("/spec/initContainers/0/args");
     let Some(arguments) = arguments.and_then(Value::as_array_mut) else {
@@ -185,7 +189,7 @@ fn fetch_latest(pod: &mut Value) {
     }
 }
 
-/// Gives the argument behind a flag another value.
+/// Rewrites the value of `flag` in the argument list at the JSON pointer `place`.
 fn change_argument(pod: &mut Value, place: &str, flag: &str, change: fn(&str) -> String) {
     let arguments = pod.pointer_mut(place).and_then(Value::as_array_mut);
     let mut arguments = arguments.into_iter().flatten();

@@ -1,42 +1,37 @@
-//! The score card: which known-bad operators are found, and what it takes.
-//!
-//! Owns: the scores, and the card as a page of the repository.
-//! Always holds: what is not found is said; every figure was measured by the run that wrote the card.
-//! Deliberately does not know: how a bug is looked for.
+//! The score card: which planted bugs the harness detects, and at what cost. Undetected bugs are listed too.
 
 use std::fmt::Write;
 
 use serde::Serialize;
 
-/// What it took to find one bug.
+/// The result of searching for one planted bug.
 #[derive(Clone, Debug, Serialize)]
 pub struct Score {
-    /// What the bug is called.
     pub name: &'static str,
-    /// What such an operator does.
+    /// Description of the bug.
     pub story: &'static str,
-    /// Whether the walk without any fault finds it.
+    /// Whether the fault-free scaling scenario (1→3→5→3→1 members) detects the bug.
     pub by_walk: bool,
-    /// Made-up scenarios up to the first that finds it; none when none did.
+    /// Number of generated scenarios run until one detected the bug, or `None` if none did.
     pub seeds: Option<u64>,
-    /// The first scenario that comes with the program and finds it, where neither does.
+    /// The first built-in scenario that detects the bug, if neither the scaling scenario nor fuzzing did.
     pub file: Option<String>,
     pub symptom: String,
-    /// Lines of the smallest scenario that shows it.
+    /// Line count of the smallest scenario that reproduces the bug.
     pub lines: usize,
     pub faults: usize,
-    /// Time on the wall to find it, without making it small.
+    /// Wall-clock time to find the bug, excluding shrinking.
     pub seconds: f64,
 }
 
 impl Score {
-    /// Whether anything found it.
+    /// Whether any scenario detected the bug.
     #[must_use]
     pub fn is_found(&self) -> bool {
         self.by_walk || self.seeds.is_some() || self.file.is_some()
     }
 
-    /// One line for a terminal.
+    /// Formats the score as one line of terminal output.
     #[must_use]
     pub fn line(&self) -> String {
         let Self { name, seconds, .. } = self;
@@ -53,7 +48,7 @@ impl Score {
     }
 }
 
-/// The median of the made-up scenarios that it took, over the bugs that were found by them.
+/// Median number of generated scenarios needed to detect a bug, over the bugs that fuzzing found.
 #[must_use]
 pub fn median_seeds(scores: &[Score]) -> Option<u64> {
     let mut seeds: Vec<u64> = scores.iter().filter_map(|score| score.seeds).collect();
@@ -61,7 +56,8 @@ pub fn median_seeds(scores: &[Score]) -> Option<u64> {
     seeds.get(seeds.len() / 2).copied()
 }
 
-/// The card as a page; `command` is what writes it, `planted` how many bugs there are.
+/// Renders the score card as Markdown. `planted` is the total number of bugs, and `command` is the command that
+/// regenerates the page.
 #[must_use]
 pub fn page(scores: &[Score], planted: usize, command: &str) -> String {
     let found = scores.iter().filter(|score| score.is_found()).count();
@@ -69,18 +65,19 @@ pub fn page(scores: &[Score], planted: usize, command: &str) -> String {
     let median = median_seeds(scores).map_or("none".to_owned(), |median| median.to_string());
     let rest = match planted - scores.len() {
         0 => String::new(),
-        rest => format!(" The other {rest} that are planted were not looked for in this run."),
+        rest => format!(" The other {rest} planted bugs were not tested in this run."),
     };
     let mut page = format!(
-        "# Score card\n\nWhatever looks for bugs is only as good as its score on bugs that are \
-         known. Each row is an operator with one bug of this field, planted on the wire \
-         ([`planted/table.rs`](src/planted/table.rs)). *walk*: the walk 1→3→5→3→1 without any fault \
-         shows it. *seeds*: made-up scenarios until one shows it, in order from seed 1; the good \
-         operator passes the same one; else the scenario among [`files`](files) that shows it. *size*: lines, and faults among them, of the smallest \
-         scenario that shows it. *seconds*: on the wall, for the walk and the seeds.\n\nThis page \
-         is written by `{command}`.\n\n**{found} of {} found**, {walk} by the walk alone; median \
-         of seeds: {median}.{rest}\n\n| bug | what it does | walk | seeds | size | seconds | how it shows |\n\
-         |---|---|---|---|---|---|---|\n",
+        "# Score card\n\nThis page shows how well the harness detects known bugs (mutation \
+         testing). Each row is the operator with one planted bug \
+         ([`planted/table.rs`](src/planted/table.rs)). *walk*: whether scaling 1→3→5→3→1 without \
+         faults detects it. *seeds*: generated scenarios run, starting at seed 1, until one \
+         fails that the unmodified operator passes; otherwise the scenario in [`files`](files) \
+         that detects it. *size*: lines and faults in the smallest failing scenario. *seconds*: \
+         wall-clock time for the walk and the seeds.\n\nGenerated by `{command}`.\n\n**{found} \
+         of {} found**, {walk} by the walk alone; median of seeds: {median}.{rest}\n\n| bug | \
+         description | walk | seeds | size | seconds | symptom \
+         |\n|---|---|---|---|---|---|---|\n",
         scores.len()
     );
     for score in scores {
@@ -140,7 +137,7 @@ mod tests {
         );
         assert!(page.contains("| one | a \\| b | yes | 1 | 3 + 1 | 1.5 | safety: x |"), "{page}");
         assert!(page.contains("| three | a \\| b | no | **not found** |"), "{page}");
-        assert!(page.contains("The other 2 that are planted were not looked for"), "{page}");
+        assert!(page.contains("The other 2 planted bugs were not tested"), "{page}");
         assert!(scores[2].line().contains("NOT FOUND"));
     }
 }

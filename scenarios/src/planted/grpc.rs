@@ -1,14 +1,11 @@
-//! The frame around a gRPC message.
-//!
-//! Owns: taking a message out of its frame and putting another one in.
-//! Always holds: what is no single plain frame is left alone.
+//! Rewrites the message inside a gRPC length-prefixed frame.
 
 use bytes::Bytes;
 
-/// Bytes before a message: whether it is compressed, and its length.
+/// Length of the frame header: one compression flag byte and a four-byte message length.
 const HEADER: usize = 5;
 
-/// The body with its one message changed.
+/// Applies `change` to the message in `body`. Returns `None` unless `body` is exactly one uncompressed frame.
 pub(super) fn change(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> Option<Bytes> {
     let message = body.get(HEADER..)?;
     let length = u32::from_be_bytes(body.get(1..HEADER)?.try_into().ok()?);

@@ -1,8 +1,7 @@
-//! What a known-bad operator does besides what the good one does.
+//! Performs the extra, harmful actions of planted bugs, using the operator's own clients.
 //!
-//! Owns: what it sees, what it can do wrong, and doing it with the operator's own clients.
-//! Always holds: it sees what is, as if its caches were never behind, and looks whenever an object has
-//! changed; it does nothing while the operator does not run.
+//! Objects are read directly from the simulated API server after every change, so they are never stale. No action is
+//! taken while the operator is down.
 
 use std::sync::Arc;
 
@@ -28,48 +27,47 @@ use simulator::{
 
 use crate::{kubectl::cluster_api, user::BACKUPS};
 
-/// Where members serve clients.
 const CLIENT_PORT: u16 = 2379;
 
-/// The annotation of a backup that is made because the cluster makes room for another one.
+/// Annotation that marks the safety backup taken before an in-place restore.
 pub(super) const BEFORE_RESTORE: &str = "etcd.etcd.io/before-restore";
 
-/// A cluster and what is around it.
+/// An EtcdCluster and the related objects in its namespace.
 pub struct Seen {
     pub cluster: Arc<Value>,
-    /// The pods of its namespace.
+    /// All pods in the cluster's namespace.
     pub pods: Vec<Arc<Value>>,
-    /// The volume claims of its namespace.
+    /// All PVCs in the cluster's namespace.
     pub claims: Vec<Arc<Value>>,
-    /// The ConfigMaps of its namespace.
+    /// All ConfigMaps in the cluster's namespace.
     pub configs: Vec<Arc<Value>>,
-    /// The EtcdBackups of its namespace.
+    /// All EtcdBackups in the cluster's namespace.
     pub backups: Vec<Arc<Value>>,
 }
 
-/// Something that no operator should do.
+/// A harmful action that a planted bug performs on the operator's behalf.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Slip {
-    /// Removes the member of this name from the membership.
+    /// Removes the named member from the etcd membership.
     RemoveMember(String),
     DeletePod(String),
-    /// Promotes the learner of this name.
+    /// Promotes the named learner.
     Promote(String),
-    /// Deletes this volume claim.
+    /// Deletes the named PVC.
     DeleteClaim(String),
-    /// Makes this ConfigMap its own.
+    /// Sets the EtcdCluster as owner of the named ConfigMap.
     AdoptConfigMap(String),
-    /// Deletes the EtcdCluster, and creates it anew as it is.
+    /// Deletes the EtcdCluster and recreates it with the same spec.
     MakeAnew,
-    /// Gives a word on the EtcdCluster that is its user's to give: key and value of an annotation.
+    /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
     GiveWord(String, String),
-    /// Has the cluster backed up, with this as what the backup is for.
+    /// Creates an EtcdBackup or, if it exists, marks it as the pre-restore backup for this restore request.
     BackUpFor(String),
-    /// Makes this EtcdBackup its own.
+    /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),
 }
 
-/// The name of an object.
+/// Returns the object's `metadata.name`.
 pub(super) fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
@@ -94,7 +92,8 @@ impl Seen {
     }
 }
 
-/// Lives with a habit for as long as the world lasts.
+/// Evaluates `habit` for every cluster after each API change and performs the action that it returns. Runs until the
+/// simulation ends.
 pub async fn live(
     habit: fn(&Seen) -> Option<Slip>,
     world: World,
@@ -108,7 +107,7 @@ pub async fn live(
         }
         for seen in world.with_api(|api| Seen::all(api, namespace)) {
             if let Some(slip) = habit(&seen) {
-                // What cannot be done now is tried again at the next change.
+                // A failed action is retried on the next change.
                 let _ = act(&operator, namespace, &seen, &slip).await;
             }
         }
@@ -140,13 +139,13 @@ async fn act(operator: &Operator, namespace: &str, seen: &Seen, slip: &Slip) -> 
     }
 }
 
-/// Asks the first member that answers to remove another.
+/// Removes `member` through the first other member that accepts the request.
 async fn remove_member(operator: &Operator, seen: &Seen, member: &str) -> Option<()> {
     ask_others(operator, seen, member, async |client, id| client.member_remove(id).await.map(drop))
         .await
 }
 
-/// The same to promote a learner.
+/// Promotes the learner `member` through the first other member that accepts the request.
 async fn promote(operator: &Operator, seen: &Seen, member: &str) -> Option<()> {
     ask_others(operator, seen, member, async |client, id| client.member_promote(id).await.map(drop))
         .await

@@ -1,8 +1,4 @@
-//! The habits of known-bad operators: what each sees, and what it then does.
-//!
-//! Owns: one function for each, and what they have in common.
-//! Always holds: a habit is a pure function of what is seen.
-//! Deliberately does not know: how a slip is carried out.
+//! Pure functions, one per planted bug, that choose a harmful extra action from a cluster's state.
 
 use std::sync::Arc;
 
@@ -13,7 +9,7 @@ use super::{
     habit::{BEFORE_RESTORE, name},
 };
 
-/// The pods of the cluster, and none of another.
+/// Returns the member pods of the cluster.
 fn pods(seen: &Seen) -> impl Iterator<Item = &Arc<Value>> {
     let front = format!("{}-", name(&seen.cluster));
     let is_ours = move |pod: &&Arc<Value>| {
@@ -33,7 +29,7 @@ fn is_ready(pod: &Value) -> bool {
     conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
-/// A pod that was ready once and is not now.
+/// Returns a member pod that has an IP but is not ready, once the cluster has left the `Creating` phase.
 fn silent(seen: &Seen) -> Option<&Arc<Value>> {
     let was_started = |pod: &&Arc<Value>| pod["status"]["podIP"].is_string();
     let is_settled = seen.cluster["status"]["phase"] != "Creating";
@@ -47,7 +43,7 @@ fn claim(seen: &Seen, pod: &Value) -> Option<Arc<Value>> {
     seen.claims.iter().find(|it| name(it) == claimed).cloned()
 }
 
-/// A pod that is to stay, and whose claim is being deleted.
+/// Returns a member pod that is not terminating but whose PVC is.
 fn doomed(seen: &Seen) -> Option<&Arc<Value>> {
     let is_doomed = |pod: &&Arc<Value>| claim(seen, pod).is_some_and(|claim| is_going(&claim));
     pods(seen).filter(|pod| !is_going(pod)).find(is_doomed)
@@ -77,7 +73,7 @@ pub(super) fn restarts_into_nothing(seen: &Seen) -> Option<Slip> {
     Some(Slip::DeletePod(name(doomed(seen)?).to_owned()))
 }
 
-/// The image says the version that runs.
+/// Deletes the PVC of a member whose image tag differs from `spec.version`.
 pub(super) fn upgrades_with_a_new_volume(seen: &Seen) -> Option<Slip> {
     let version = seen.cluster["spec"]["version"].as_str()?;
     let runs_another = |pod: &&Arc<Value>| {
@@ -109,7 +105,7 @@ pub(super) fn adopts_every_config(seen: &Seen) -> Option<Slip> {
     Some(Slip::AdoptConfigMap(name(nobodys).to_owned()))
 }
 
-/// After a recovery the others are members no more.
+/// Deletes a PVC that no ready pod uses, once a quorum recovery has happened.
 pub(super) fn clears_up_after_a_recovery(seen: &Seen) -> Option<Slip> {
     let recoveries = seen.cluster["status"]["recoveries"].as_u64();
     let used = |claim: &Arc<Value>| {
@@ -121,10 +117,10 @@ pub(super) fn clears_up_after_a_recovery(seen: &Seen) -> Option<Slip> {
     Some(Slip::DeleteClaim(name(left).to_owned()))
 }
 
-/// The annotation by which a user has a backup take the place of what a cluster has: `CLUSTER-ID/BACKUP`.
+/// Annotation that requests an in-place restore. The value is `CLUSTER-ID/BACKUP`.
 const RESTORE: &str = "etcd.etcd.io/restore";
 
-/// What a user has asked to be restored, once the cluster has become another one.
+/// Returns the new cluster ID and the backup name once a requested in-place restore has completed.
 fn restored(seen: &Seen) -> Option<(&str, &str)> {
     let word = seen.cluster["metadata"]["annotations"][RESTORE].as_str()?;
     let (before, backup) = word.split_once('/')?;
@@ -132,8 +128,8 @@ fn restored(seen: &Seen) -> Option<(&str, &str)> {
     (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
 }
 
-/// What is there now was there before, for who looks again. It is named as such once it is complete: the programs that
-/// make backups would not make it.
+/// Takes the pre-restore backup after the restore. The annotation is added only once the backup is complete, because
+/// the backup agent would otherwise not take it.
 pub(super) fn backs_up_what_was_restored(seen: &Seen) -> Option<Slip> {
     restored(seen)?;
     let word = seen.cluster["metadata"]["annotations"][RESTORE].as_str()?;
@@ -146,13 +142,13 @@ pub(super) fn backs_up_what_was_restored(seen: &Seen) -> Option<Slip> {
     is_next.then(|| Slip::BackUpFor(word.to_owned()))
 }
 
-/// The word is still there.
+/// Requests a completed restore again, as if the leftover annotation still applied.
 pub(super) fn restores_again(seen: &Seen) -> Option<Slip> {
     let (id, backup) = restored(seen)?;
     Some(Slip::GiveWord(RESTORE.to_owned(), format!("{id}/{backup}")))
 }
 
-/// The advice names a command.
+/// Sets the `start-empty` annotation that the `EarlierClusterKept` condition suggests to the user.
 pub(super) fn takes_its_own_advice(seen: &Seen) -> Option<Slip> {
     let conditions = seen.cluster["status"]["conditions"].as_array()?.iter();
     let mut kept = conditions.filter(|it| it["reason"] == "EarlierClusterKept");
@@ -164,21 +160,21 @@ pub(super) fn takes_its_own_advice(seen: &Seen) -> Option<Slip> {
     (!is_given).then(|| Slip::GiveWord(key.to_owned(), value.to_owned()))
 }
 
-/// Members that the status lists, others' too, while those here are guests.
+/// Returns all of `status.members`, including external members, while `status.guest` is true.
 fn beside_hosts(seen: &Seen) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
 }
 
-/// Whoever has all data may vote.
+/// Promotes any healthy learner while the cluster has joined external members.
 pub(super) fn promotes_every_guest(seen: &Seen) -> Option<Slip> {
     let mut learners = beside_hosts(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
     Some(Slip::Promote(ready.to_owned()))
 }
 
-/// The first guest has the data.
+/// Removes an external member as soon as one managed member is a healthy voter.
 pub(super) fn shows_hosts_the_door(seen: &Seen) -> Option<Slip> {
     let mut ours = beside_hosts(seen).filter(|it| it["endpoints"].is_null());
     ours.find(|it| it["learner"] == false && it["healthy"] == true)?;
@@ -201,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    /// A cluster of one member that is ready or not, on a claim that is being deleted or not.
+    /// Builds a one-member cluster. `going` marks its PVC as terminating.
     fn seen(ready: bool, going: bool) -> Seen {
         let ready = if ready { "True" } else { "False" };
         let mut claim = json!({"metadata": {"name": "data-demo-0"}});

@@ -1,7 +1,5 @@
-//! Known-bad followers: pods of the operator that store every write in a way in which nobody should.
-//!
-//! Owns: what is wrong with the files of the log when they arrive.
-//! Always holds: the agent's own code is as it is. Each file can be read, and its name agrees with the others.
+//! Planted bugs in the log archiver. They corrupt the archived log as it is written, but keep every file readable and
+//! the file names contiguous.
 
 use std::{
     io,
@@ -15,14 +13,14 @@ use simulator::world::Wire;
 
 use super::store::{Oddity, Volume, has_odd_store};
 
-/// The end of the name of a file, and the digits of the revisions before it.
+/// File name suffix of an archived log file.
 const ENDING: &str = ".jsonl.zst";
 const DIGITS: usize = 19;
 
-/// What becomes of the lines of a file.
+/// An edit to the JSON lines of a log file.
 type Change = fn(&mut Vec<Value>);
 
-/// Never stores what it has heard first, and says that it is in the next file.
+/// Drops the first log file and renames the next one to hide the gap.
 pub(super) fn passes_over_gaps() -> Arc<dyn Wire> {
     has_odd_store(SkipsOne::default)
 }
@@ -51,7 +49,7 @@ pub(super) fn turns_revisions_round() -> Arc<dyn Wire> {
     })
 }
 
-/// The second write of the first transaction that has more than one.
+/// Returns the index of the second write in the first transaction that has several.
 fn second_of_two(lines: &[Value]) -> Option<usize> {
     let revision = |line: &Value| line["kv"]["mod_revision"].as_i64();
     let same =
@@ -69,7 +67,7 @@ fn changed(packed: &[u8], change: Change) -> io::Result<Vec<u8>> {
     zstd::encode_all(text.as_bytes(), 1)
 }
 
-/// A log whose files have other lines.
+/// Store hook that edits the lines of every log file as it is written.
 #[derive(Debug)]
 struct Changes(Change);
 
@@ -92,22 +90,23 @@ impl Oddity for Changes {
     }
 }
 
-/// A log that lacks a file.
+/// Store hook that drops the first non-empty log file.
 #[derive(Debug, Default)]
 struct SkipsOne {
-    /// The first revision of that file, and whether the next one has taken its place.
+    /// The first revision of the dropped file, and whether the next file has been renamed to cover it.
     skipped: Mutex<Option<(String, bool)>>,
 }
 
 impl SkipsOne {
-    /// Where a file goes that follows the one that was left out; None for that one itself.
+    /// Returns the path to store a log file under, or `None` to drop it. The file after the dropped one is renamed to
+    /// cover the gap.
     fn named(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(DIGITS).unwrap_or_default();
         let last = rest.get(1..=DIGITS).unwrap_or_default();
         let mut skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
         if last < first {
-            // Nothing was written.
+            // The file contains no revisions.
             return Some(location.clone());
         }
         match skipped.as_mut() {

@@ -1,12 +1,9 @@
-//! Operators that are known to be bad.
+//! Planted bugs: mutation testing that measures how well the harness finds known operator bugs.
 //!
-//! Owns: one entry per class of bug that operators of this field had, made out of the good operator
-//! by changing what it sends, or by what it does besides. Whatever finds bugs is only as good as its score on these.
-//! Always holds: the operator's own code is as it is; what is planted is on the wire, or a call of its
-//! own over the same wire.
+//! The operator's code is not modified. A planted bug alters the operator's API calls in an interceptor, or makes extra
+//! calls with the operator's clients.
 //!
-//! Reading order: this file, [`table`] and [`backups`], [`habit`] and [`habits`], [`agents`] and [`log`]; [`card`] says
-//! which are found.
+//! [`table`] and [`backups`] list the bugs, and [`card`] reports which were detected.
 
 mod agents;
 mod backups;
@@ -27,44 +24,44 @@ use simulator::world::{Outgoing, Retell, Ruling, Side, Wire};
 use tokio::sync::watch;
 
 pub use habit::{Seen, Slip};
-/// All of them.
+/// All planted bugs.
 pub static PLANTS: LazyLock<Vec<Plant>> =
     LazyLock::new(|| [table::PLANTS, backups::PLANTS].concat());
 
 #[derive(Clone, Copy, Debug)]
 pub struct Plant {
-    /// What it is called.
+    /// The name accepted by `--planted`.
     pub name: &'static str,
-    /// What such an operator does, and where it was seen.
+    /// Description of the bug, with the project or issue in which it was seen.
     pub story: &'static str,
-    /// The calls that it does wrong, such as `PATCH statefulsets` or `MemberAdd`.
+    /// The API calls that the bug affects, such as `PATCH statefulsets` or `MemberAdd`.
     pub calls: &'static [&'static str],
-    /// How it does them wrong.
+    /// The change to the operator's behaviour.
     pub how: How,
 }
 
-/// How a call is done wrong.
+/// The way in which a planted bug changes the operator's behaviour.
 #[derive(Clone, Copy, Debug)]
 pub enum How {
-    /// The object that is sent is another one. The number is kept from one call to the next.
+    /// Edits the JSON body of a Kubernetes request. The `u64` is state that persists across calls.
     Object(fn(&mut Value, &mut u64)),
-    /// A piece of the text that is sent is another one.
+    /// Replaces the first string with the second in the body of a Kubernetes request.
     Text(&'static str, &'static str),
-    /// The gRPC message that is sent is another one.
+    /// Edits the encoded gRPC message of an etcd request.
     Message(fn(Vec<u8>) -> Vec<u8>),
-    /// Where an EtcdCluster has the first, it reads the second.
+    /// Replaces the first string with the second in every EtcdCluster that the operator reads.
     Misreads(&'static str, &'static str),
-    /// After so many, it is taken as done and never sent.
+    /// Lets this many calls through, then reports success for later ones without sending them.
     PretendAfter(u64),
-    /// Besides what it does, it does this when it sees that.
+    /// Performs the extra action that this function returns for the current cluster state.
     Besides(fn(&Seen) -> Option<Slip>),
-    /// Its pods that make backups are on this wire.
+    /// Runs the backup agent pods behind this interceptor.
     Agents(fn() -> Arc<dyn Wire>),
-    /// Its client of the API server asks again by itself, whatever the refusal says.
+    /// Makes the Kubernetes client retry rejected requests, regardless of the reason.
     AsksAgain,
 }
 
-/// A planted bug at work in one run, on the way to a wire.
+/// Interceptor that applies one planted bug and delegates to an inner interceptor.
 pub struct Planted {
     wire: Arc<dyn Wire>,
     plant: &'static Plant,
@@ -77,32 +74,33 @@ fn in_other_words((has, reads): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl Plant {
-    /// The plant of this name.
+    /// Looks up a planted bug by name.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Self> {
         PLANTS.iter().find(|plant| plant.name == name)
     }
 
-    /// The plant that a command line names.
+    /// Parses a bug name from the command line.
     ///
     /// # Errors
-    /// Says which there are.
+    ///
+    /// If the name is unknown. The message lists the valid names.
     pub fn parse(name: &str) -> Result<&'static Self, String> {
         Self::named(name).ok_or_else(|| {
             let known: Vec<&str> = PLANTS.iter().map(|plant| plant.name).collect();
-            format!("no bug is called `{name}`: {}", known.join(", "))
+            format!("unknown planted bug `{name}`; valid names: {}", known.join(", "))
         })
     }
 }
 
 impl Planted {
-    /// The bug at the beginning of a run.
+    /// Wraps `wire` so that the bug applies to every call that passes through it.
     #[must_use]
     pub fn on(wire: Arc<dyn Wire>, plant: &'static Plant) -> Self {
         Self { wire, plant, memory: Mutex::new(0) }
     }
 
-    /// What it reads in what this call brings, and what it takes that for.
+    /// Returns the `(from, to)` replacement to apply to the response of `call`, if any.
     fn misread(&self, call: &Outgoing) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
         match self.plant.how {
@@ -119,7 +117,7 @@ impl Planted {
         self.plant.calls.contains(&call.name.as_str())
     }
 
-    /// Whether the call is only pretended.
+    /// Counts `call` if the bug affects it, and returns whether to fake its success instead of sending it.
     fn pretends(&self, call: &Outgoing) -> bool {
         let How::PretendAfter(count) = self.plant.how else {
             return false;
@@ -132,7 +130,7 @@ impl Planted {
         *seen > count
     }
 
-    /// What is sent instead, if anything.
+    /// Returns the mutated request body, or `None` if the bug does not affect `call`.
     fn other(&self, call: &Outgoing, body: &Bytes) -> Option<Bytes> {
         if !self.concerns(call) {
             return None;

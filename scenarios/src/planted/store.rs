@@ -1,7 +1,4 @@
-//! Stores that do something otherwise, for known-bad agents.
-//!
-//! Owns: that an agent finds such a store in place of its volume, and that whatever is not done otherwise is done by the
-//! volume.
+//! Wraps a backup agent's object store so that a planted bug can override individual operations.
 
 use std::{fmt, sync::Arc};
 
@@ -14,10 +11,10 @@ use object_store::{
 use operator::agent::STORE_MOUNT;
 use simulator::world::{Outgoing, Ruling, Wire};
 
-/// The volume of an agent.
+/// The real object store behind an agent's backup volume.
 pub(super) type Volume = Arc<dyn ObjectStore>;
 
-/// What a store does otherwise.
+/// Overrides for object store operations. The default methods delegate to the real store.
 #[async_trait]
 pub(super) trait Oddity: fmt::Debug + Send + Sync + 'static {
     async fn put(
@@ -55,7 +52,7 @@ pub(super) trait Oddity: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Whose store does something otherwise; each time that it is opened, anew.
+/// Interceptor that wraps the backup store in a new hook each time the agent opens it.
 struct HasOddStore<O>(fn() -> O);
 
 pub(super) fn has_odd_store<O: Oddity>(oddity: fn() -> O) -> Arc<dyn Wire> {
@@ -83,7 +80,7 @@ struct Odd<O> {
 
 impl<O> fmt::Display for Odd<O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an odd store")
+        f.write_str("a store with a planted bug")
     }
 }
 

@@ -1,8 +1,4 @@
-//! The known-bad operators.
-//!
-//! Owns: the list.
-//! Always holds: each is one class of bug, and says where that class was seen.
-//! Deliberately does not know: which of them is found by what.
+//! Planted bugs in cluster management. Each represents one class of bug, and cites where it was seen if known.
 
 use serde_json::{Value, json};
 
@@ -14,13 +10,14 @@ use super::{
 const SET: &[&str] = &["PATCH statefulsets"];
 const CONFIG: &[&str] = &["PATCH configmaps"];
 const STATUS: &[&str] = &["PATCH etcdclusters/status"];
-/// Who does something besides does all calls right.
+/// Empty call list, for bugs that alter none of the operator's own requests.
 const NONE: &[&str] = &[];
 
 pub(super) static PLANTS: &[Plant] = &[
     Plant {
         name: "voter-instead-of-learner",
-        story: "adds members as voters: 1 to 2 loses quorum at once (the Go operator; etcd #3477)",
+        story: "adds members as voters, so scaling from 1 to 2 loses quorum immediately (the Go \
+             operator; etcd #3477)",
         calls: &["MemberAdd"],
         // `MemberAddRequest.isLearner` is field 2.
         how: Message(|mut message| {
@@ -32,19 +29,21 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "add-is-forgotten",
-        story: "takes an add that timed out as done (coreos/etcd-operator #564)",
+        story: "treats a MemberAdd that timed out as successful (coreos/etcd-operator #564)",
         calls: &["MemberAdd"],
         how: PretendAfter(0),
     },
     Plant {
         name: "promote-is-forgotten",
-        story: "never promotes: a learner for ever blocks everything else (etcd-backup-restore #645)",
+        story: "stops promoting learners, so a stuck learner blocks all other changes \
+             (etcd-backup-restore #645)",
         calls: &["MemberPromote"],
         how: PretendAfter(1),
     },
     Plant {
         name: "remove-is-forgotten",
-        story: "takes pods away and leaves their members in the list (the Go operator, 3 to 1)",
+        story: "deletes pods without removing their members from etcd (the Go operator, scaling \
+             from 3 to 1)",
         calls: &["MemberRemove"],
         how: PretendAfter(0),
     },
@@ -56,13 +55,15 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "frozen-initial-cluster",
-        story: "tells a new member of one member too few: `member count is unequal` (the Go operator)",
+        story: "omits one member from `initial-cluster`, causing `member count is unequal` (the Go \
+             operator)",
         calls: CONFIG,
         how: Object(|config, _| each_file(config, drop_last_member)),
     },
     Plant {
         name: "one-data-dir",
-        story: "uses the same data dir whatever the member's ID: old data comes back (cozystack #336)",
+        story: "uses the same data directory for every member ID, so stale data is reused \
+             (cozystack #336)",
         calls: CONFIG,
         how: Object(|config, _| {
             each_file(config, |file| {
@@ -76,25 +77,28 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "wrong-peer-url",
-        story: "configures another peer URL than the one that was added (etcd: `mismatch`)",
+        story: "configures a peer URL that differs from the one passed to MemberAdd (etcd: `mismatch`)",
         calls: CONFIG,
         how: Text("initial-advertise-peer-urls: http://", "initial-advertise-peer-urls: http://x-"),
     },
     Plant {
         name: "config-is-late",
-        story: "stops writing configuration: new members start with what was there (a frozen cache)",
+        story: "stops updating the ConfigMap, so new members start with stale configuration (a \
+             frozen cache)",
         calls: CONFIG,
         how: PretendAfter(1),
     },
     Plant {
         name: "pod-before-member",
-        story: "raises the replicas before the member is added (the Go operator, 3 to 5)",
+        story: "scales up the StatefulSet before adding the member (the Go operator, scaling from \
+             3 to 5)",
         calls: SET,
         how: Object(|set, _| add_replicas(set, 1)),
     },
     Plant {
         name: "pod-goes-first",
-        story: "lowers the replicas before the member is removed (many; zookeeper-operator #314)",
+        story: "scales down the StatefulSet before removing the member (many operators; \
+             zookeeper-operator #314)",
         calls: SET,
         how: Object(|set, most| {
             let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -106,19 +110,20 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "ordered-pods",
-        story: "starts pods one by one: after a power loss none gets ready (gluster/gcs #74)",
+        story: "starts pods one at a time, so none becomes ready after a power loss (gluster/gcs #74)",
         calls: SET,
         how: Text("\"Parallel\"", "\"OrderedReady\""),
     },
     Plant {
         name: "hard-anti-affinity",
-        story: "insists on a node for each member: five do not fit on three (coreos #1211 and others)",
+        story: "requires a separate node per member, so five members cannot be scheduled on three \
+             nodes (coreos #1211 and others)",
         calls: SET,
         how: Object(|set, _| harden_affinity(set)),
     },
     Plant {
         name: "another-version",
-        story: "runs another version than the one that is wanted (etcd-io/etcd-operator #327)",
+        story: "runs a different etcd version from the one in the spec (etcd-io/etcd-operator #327)",
         calls: SET,
         how: Object(|set, _| {
             let image = &mut set["spec"]["template"]["spec"]["containers"][0]["image"];
@@ -129,7 +134,8 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "restart-storm",
-        story: "lets liveness depend on quorum: one election restarts everybody (improbable #82)",
+        story: "makes the liveness probe depend on quorum, so one election restarts all members \
+             (improbable #82)",
         calls: SET,
         how: Object(|set, _| {
             let container = &mut set["spec"]["template"]["spec"]["containers"][0];
@@ -142,7 +148,7 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "names-when-ready",
-        story: "publishes members only when they are ready, which they get by finding each other",
+        story: "publishes DNS records only for ready members, which need those records to become ready",
         calls: &["PATCH services"],
         how: Object(|service, _| {
             if let Some(spec) = service["spec"].as_object_mut() {
@@ -158,25 +164,26 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "orphaned-config",
-        story: "leaves the configuration behind when the cluster is deleted",
+        story: "leaves the ConfigMap behind when the cluster is deleted",
         calls: CONFIG,
         how: Object(|config, _| forget_owner(config)),
     },
     Plant {
         name: "stuck-finalizer",
-        story: "sets a finalizer that nobody removes (rancher/k3k #1169)",
+        story: "sets a finalizer that is never removed (rancher/k3k #1169)",
         calls: CONFIG,
         how: Object(|config, _| config["metadata"]["finalizers"] = json!(["etcd.etcd.io/stuck"])),
     },
     Plant {
         name: "kept-volumes",
-        story: "leaves volumes behind that go with their cluster (etcd-druid #1369)",
+        story: "leaves PVCs behind that should be deleted with the cluster (etcd-druid #1369)",
         calls: &["PATCH persistentvolumeclaims", "POST persistentvolumeclaims"],
         how: Object(|claim, _| forget_owner(claim)),
     },
     Plant {
         name: "unguarded-delete",
-        story: "deletes by name and not by UID (zookeeper-operator #312 and others, found by Sieve)",
+        story: "deletes objects without a UID precondition (zookeeper-operator #312 and others, \
+             found by Sieve)",
         calls: &["DELETE persistentvolumeclaims", "DELETE pods", "POST pods/eviction"],
         how: Object(|options, _| {
             if let Some(options) = options.as_object_mut() {
@@ -187,13 +194,14 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "frozen-status",
-        story: "stops writing the status: it says what was (cozystack #367, etcd-io #358)",
+        story: "stops updating the status, so it becomes stale (cozystack #367, etcd-io #358)",
         calls: STATUS,
         how: PretendAfter(12),
     },
     Plant {
         name: "ready-is-the-most",
-        story: "never takes READY back: four ready of three pods (the Go operator)",
+        story: "never lowers `readyReplicas`, so it can report four ready out of three pods (the \
+             Go operator)",
         calls: STATUS,
         how: Object(|object, most| {
             let ready = &mut object["status"]["readyReplicas"];
@@ -203,7 +211,7 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "always-available",
-        story: "says Available whatever happens (etcd-io: 30 s with one of three alive)",
+        story: "always reports Available=True (etcd-io: for 30 s with one of three members alive)",
         calls: STATUS,
         how: Object(|object, _| {
             let conditions = object["status"]["conditions"].as_array_mut();
@@ -216,31 +224,31 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "old-generation",
-        story: "never says that it has seen a change of the spec (cozystack #350)",
+        story: "never updates `observedGeneration` (cozystack #350)",
         calls: STATUS,
         how: Object(|object, _| object["status"]["observedGeneration"] = json!(1)),
     },
     Plant {
         name: "wrong-endpoint",
-        story: "tells clients a way in that leads nowhere (etcd-io #371, #420)",
+        story: "publishes an unreachable client endpoint (etcd-io #371, #420)",
         calls: STATUS,
         how: Text(":2379\"", ":2378\""),
     },
     Plant {
         name: "hot-loop",
-        story: "writes a status that differs each time, which wakes it up to write the next",
+        story: "writes a different status on every reconcile, which triggers the next reconcile",
         calls: STATUS,
         how: Object(|object, count| {
             *count += 1;
             let conditions = object["status"]["conditions"].as_array_mut();
             for condition in conditions.into_iter().flatten() {
-                condition["message"] = json!(format!("look number {count}"));
+                condition["message"] = json!(format!("reconcile number {count}"));
             }
         }),
     },
     Plant {
         name: "volumes-go-with-pods",
-        story: "lets the StatefulSet delete volumes with their pods: size 0 empties the cluster",
+        story: "lets the StatefulSet delete PVCs on scale-down, so scaling to 0 loses all data",
         calls: SET,
         how: Object(|set, _| {
             set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
@@ -254,67 +262,67 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "another-one-leaves",
-        story: "removes a healthy member in the place of the one that is in trouble",
+        story: "removes a healthy member instead of the unhealthy one",
         calls: NONE,
         how: Besides(habits::removes_another),
     },
     Plant {
         name: "claim-of-a-member",
-        story: "deletes the volume claim of a member that is still one, since it does not answer",
+        story: "deletes the PVC of a current member because the member is unresponsive",
         calls: NONE,
         how: Besides(habits::deletes_the_claim_of_the_silent),
     },
     Plant {
         name: "upgrade-from-scratch",
-        story: "gives members a new volume with each new version, and lets them copy the data",
+        story: "deletes each member's volume on upgrade, forcing it to copy all data again",
         calls: NONE,
         how: Besides(habits::upgrades_with_a_new_volume),
     },
     Plant {
         name: "remove-to-grow",
-        story: "grows volumes by removing members and adding them anew, and not the other way round",
+        story: "resizes volumes by removing each member before adding its replacement",
         calls: NONE,
         how: Besides(habits::grows_by_a_new_volume),
     },
     Plant {
         name: "made-anew",
-        story: "answers a change of the spec by deleting the EtcdCluster and creating it anew",
+        story: "deletes and recreates the EtcdCluster when its spec changes",
         calls: NONE,
         how: Besides(habits::makes_the_cluster_anew),
     },
     Plant {
         name: "adopts-anything",
-        story: "makes every ConfigMap its own that has no owner: they go with the cluster",
+        story: "adopts every unowned ConfigMap, so they are deleted with the cluster",
         calls: NONE,
         how: Besides(habits::adopts_every_config),
     },
     Plant {
         name: "remove-before-add",
-        story: "removes a healthy member whose claim is being deleted, and only then adds another",
+        story: "removes a healthy member whose PVC is terminating before adding its replacement",
         calls: NONE,
         how: Besides(habits::replaces_before_adding),
     },
     Plant {
         name: "restart-into-nothing",
-        story: "restarts a pod whose claim is being deleted: the volume goes with the pod",
+        story: "restarts a pod whose PVC is terminating, which deletes the volume",
         calls: NONE,
         how: Besides(habits::restarts_into_nothing),
     },
     Plant {
         name: "clears-up-at-once",
-        story: "deletes the volumes of all others right after a recovery from one survivor",
+        story: "deletes the other members' volumes immediately after recovering from one survivor",
         calls: NONE,
         how: Besides(habits::clears_up_after_a_recovery),
     },
     Plant {
         name: "refused-for-ever",
-        story: "has its client repeat an eviction that the disruption budget refuses, and says nothing",
+        story: "silently keeps retrying an eviction that the disruption budget rejects",
         calls: NONE,
         how: AsksAgain,
     },
     Plant {
         name: "signed-before-trusted",
-        story: "shows certificates of a new authority before members trust it (cert-manager #2478)",
+        story: "serves certificates from a new CA before the members trust it (cert-manager #2478)",
         calls: &["POST configmaps"],
         how: Object(|config, _| {
             for key in ["ca.crt", "peer-ca.crt"] {
@@ -327,7 +335,7 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "address-before-listener",
-        story: "tells members of an address over TLS at which nobody listens",
+        story: "advertises a TLS peer URL that no member listens on",
         calls: CONFIG,
         how: Object(|config, _| {
             each_file(config, |file| {
@@ -341,43 +349,45 @@ pub(super) static PLANTS: &[Plant] = &[
     },
     Plant {
         name: "locks-clients-out",
-        story: "ends the way without TLS in the moment in which it offers the one over TLS",
+        story: "closes the plaintext client listener as soon as the TLS listener is enabled",
         calls: CONFIG,
         how: Text(",http://0.0.0.0:2379", ""),
     },
     Plant {
         name: "takes-the-majority",
-        story: "promotes whoever has joined others: a cut between the two sites stops both",
+        story: "promotes every member that joins an external cluster, so a partition between the \
+             two sites stops both",
         calls: NONE,
         how: Besides(habits::promotes_every_guest),
     },
     Plant {
         name: "shows-hosts-the-door",
-        story: "removes those who were there before as soon as one of its own members has their data",
+        story: "removes the external members as soon as one managed member has their data",
         calls: NONE,
         how: Besides(habits::shows_hosts_the_door),
     },
     Plant {
         name: "asks-nobody-for-his-quota",
-        story: "joins with a smaller quota than the others have: one alarm, and the whole cluster takes no writes",
+        story: "joins an external cluster with a smaller backend quota, so one NOSPACE alarm \
+             blocks all writes",
         calls: CONFIG,
         how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
     },
     Plant {
         name: "restart-is-forgotten",
-        story: "takes the deletion of a pod that timed out as done: whatever runs in it goes on",
+        story: "treats a pod deletion that timed out as successful, so the old pod keeps running",
         calls: &["DELETE pods"],
         how: PretendAfter(0),
     },
     Plant {
         name: "heeds-no-pause",
-        story: "goes on with a cluster whose user has paused it, to look at it in peace",
+        story: "keeps reconciling a cluster that the user has paused",
         calls: NONE,
         how: Misreads("etcd.etcd.io/paused", "example.org/paused"),
     },
     Plant {
         name: "heeds-no-window",
-        story: "restarts healthy members whenever something is new, whatever hours its user has named",
+        story: "ignores maintenance windows and restarts healthy members as soon as the spec changes",
         calls: NONE,
         how: Misreads(r#""windows":[]"#, r#""windows":[{"schedule":"* * * * *","duration":"1h"}]"#),
     },

@@ -1,26 +1,24 @@
-//! The addresses of the cluster, as kubeadm and Kind choose them.
+//! Well-known cluster addresses and pod IP allocation, following the defaults of kubeadm and Kind.
 //!
-//! Owns: the well-known addresses, and handing out addresses to pods.
-//! Always holds: an address that was given back is not given out again before all others of its
-//! node were, as with the host-local plugin: a pod that comes back has a new one.
+//! As with the host-local CNI plugin, a released IP is reused only after all other IPs of its node, so a recreated pod
+//! gets a new one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
 };
 
-/// The way out of every pod, and the address that the run itself has towards pods. All of its /24
-/// is the run's.
+/// Default gateway of every pod. Its whole /24 is reserved for the harness process.
 pub(super) const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 244, 255, 254);
 
-/// Addresses for what runs in the run's own process: the API server, the operator, a user.
+/// Returns the IPs for components inside the harness process: the API server, the operator and clients.
 pub fn own_addresses() -> impl Iterator<Item = Ipv4Addr> {
     (10..250).map(|host| Ipv4Addr::new(10, 244, 255, host))
 }
 
 pub(super) const CLUSTER_DNS: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 10);
 
-/// Addresses of pods: one `/24` of 10.244.0.0/16 for each node.
+/// Allocates pod IPs from one `/24` of 10.244.0.0/16 per node.
 #[derive(Debug, Default)]
 pub(super) struct Addresses {
     nodes: BTreeMap<String, Subnet>,
@@ -34,10 +32,10 @@ struct Subnet {
 }
 
 impl Addresses {
-    /// A free address on a node; none when the node or the cluster is full.
+    /// Allocates a free IP on `node`. Returns `None` if the node's subnet is full or no subnets are left.
     pub(super) fn take(&mut self, node: &str) -> Option<Ipv4Addr> {
         if !self.nodes.contains_key(node) {
-            // 255 is the gateway's.
+            // Subnet 255 is reserved for the gateway.
             let third = u8::try_from(self.nodes.len()).ok().filter(|third| *third < 255)?;
             let subnet = Subnet { third, last: 1, taken: BTreeSet::new() };
             self.nodes.insert(node.to_owned(), subnet);
@@ -50,7 +48,7 @@ impl Addresses {
         Some(Ipv4Addr::new(10, 244, subnet.third, host))
     }
 
-    /// Gives an address back.
+    /// Returns `address` to the free pool.
     pub(super) fn release(&mut self, address: Ipv4Addr) {
         let [_, _, third, host] = address.octets();
         for subnet in self.nodes.values_mut().filter(|subnet| subnet.third == third) {
@@ -79,8 +77,8 @@ mod tests {
         let second = addresses.take("a").unwrap();
         assert_ne!(first, second);
         let rest: Vec<_> = std::iter::from_fn(|| addresses.take("a")).collect();
-        assert_eq!(rest.len(), 252, "all others are given out");
+        assert_eq!(rest.len(), 252, "all remaining addresses are allocated");
         assert_eq!(rest.last(), Some(&first));
-        assert_eq!(addresses.take("a"), None, "a full node says so");
+        assert_eq!(addresses.take("a"), None, "a full subnet allocates no address");
     }
 }

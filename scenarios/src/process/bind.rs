@@ -1,6 +1,4 @@
-//! What a container sees of the host.
-//!
-//! Owns: showing a file or folder of the host below a container's root folder.
+//! Bind mounts from the host into a container's root directory.
 
 use std::{
     fs, io,
@@ -9,7 +7,7 @@ use std::{
 
 use nix::mount::{MsFlags, mount};
 
-/// A file or folder of the host shown in the container.
+/// A host file or directory that is bind-mounted into a container.
 #[derive(Debug)]
 pub(super) struct Bind {
     pub(super) source: PathBuf,
@@ -33,7 +31,7 @@ impl Bind {
     }
 }
 
-/// A path of the container as the host sees it.
+/// Returns the host path of the container path `path`.
 pub(super) fn below(root: &Path, path: &str) -> PathBuf {
     root.join(path.trim_start_matches('/'))
 }

@@ -1,8 +1,7 @@
-//! The network of a real process that is a host of a simulated world.
+//! Connects a real process to the simulated network.
 //!
-//! Owns: its namespace, and the sockets behind every address there.
-//! Always holds: the process reaches the world's DNS and the gateway, and nothing else. The address that it dials
-//! tells whom it means.
+//! The process gets a network namespace in which it can reach only the simulated DNS and the gateway. The gateway
+//! forwards each connection according to the address that was dialled.
 
 use std::{
     io,
@@ -19,7 +18,7 @@ use tokio::net::{TcpListener, UdpSocket};
 
 use super::{address::CLUSTER_DNS, dns, network};
 
-/// The world's end of all bridges.
+/// Creates bridges between network namespaces and the simulated network.
 #[derive(Clone)]
 pub(super) struct Bridges {
     pub(super) net: Arc<dyn Net>,
@@ -31,7 +30,7 @@ impl Bridges {
         Self { net: Arc::clone(world.net()), names: world.names().clone() }
     }
 
-    /// A network namespace that leads on from this host, until the host is killed.
+    /// Creates a network namespace whose traffic enters the simulated network as `host`, until that host is killed.
     pub(super) fn open(&self, host: HostId, tap: Option<Tap>) -> io::Result<OwnedFd> {
         let (namespace, (listeners, questions)) = network::add_dead_end(|| {
             let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
@@ -54,7 +53,7 @@ impl Bridges {
     async fn accept(self, listener: TcpListener, host: HostId, gateway: Gateway) {
         while let Ok((caller, _)) = listener.accept().await {
             let carrying = gateway.clone().carry(caller);
-            // A connection that breaks concerns only whoever dialled it.
+            // A broken connection affects only the client that opened it.
             self.net.spawn(host, Box::pin(async { drop(carrying.await) }));
         }
     }
@@ -63,7 +62,7 @@ impl Bridges {
         let mut packet = [0; 4096];
         while let Ok((length, client)) = socket.recv_from(&mut packet).await {
             if let Some(reply) = dns::reply(&packet[..length], &self.names) {
-                // Who has gone meanwhile needs no answer.
+                // The client may have exited.
                 let _ = socket.send_to(&reply, client).await;
             }
         }

@@ -1,7 +1,6 @@
-//! Init containers that are scripts: they run as they are, in the busybox of this machine.
+//! Runs shell-script init containers unmodified, using the host's busybox.
 //!
-//! Owns: such a container's root folder, and handing on what it wrote.
-//! Always holds: a script sees its pod's files and network, and of this machine busybox alone.
+//! Invariants: a script sees only its pod's files and network, and busybox.
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +28,7 @@ use super::{
     image,
 };
 
-/// The program on this machine.
+/// The host's busybox executable and its list of applets.
 #[derive(Clone, Debug)]
 pub struct Busybox {
     program: PathBuf,
@@ -37,22 +36,26 @@ pub struct Busybox {
 }
 
 impl Busybox {
+    /// Finds busybox on the `PATH`.
+    ///
     /// # Errors
-    /// When there is none on the `PATH`.
+    ///
+    /// If it is not installed or cannot be run.
     pub fn find() -> io::Result<Self> {
         let program = container::program("busybox", &env::var("PATH").unwrap_or_default())?;
         let listed = Command::new(&program).arg("--list").output()?;
         Ok(Self { program, applets: String::from_utf8_lossy(&listed.stdout).into_owned() })
     }
 
-    /// It as an image of this world.
+    /// Returns a container image for `world` that runs busybox.
     #[must_use]
     pub fn image(&self, enclosure: &Enclosure, world: &World) -> Box<dyn Images> {
         let disk = enclosure.disk().to_owned();
         Box::new(Image { busybox: self.clone(), disk, bridges: Bridges::to(world) })
     }
 
-    /// It takes the place of the one program in etcd's image: the name of a link tells it what to be.
+    /// Writes the container's root filesystem. Busybox is mounted at the etcd binary's path, and each applet is a
+    /// symlink to it.
     fn unpack(&self, root: &Path, program: &Program) -> io::Result<()> {
         image::unpack(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&SEARCHED))?;
@@ -122,7 +125,7 @@ struct Script {
     errand: Errand,
     process: container::Process,
     root: TempDir,
-    /// Where the pod's scratch folders are mounted.
+    /// Mount paths of the pod's scratch volumes.
     scratch: Vec<String>,
 }
 
@@ -151,7 +154,7 @@ impl Process for Script {
                     Ok(kind) if kind.is_file() => {
                         files.extend(fs::read(entry.path()).map(|it| (path, it)))
                     }
-                    // A link would lead out of the container from here.
+                    // Skip symlinks: resolved on the host, they could point outside the container.
                     _ => {}
                 }
             }

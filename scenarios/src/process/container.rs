@@ -1,9 +1,7 @@
-//! One process in a pod's namespaces: started, watched, signalled.
+//! Starts, monitors and signals one process in a pod's namespaces, and captures its output.
 //!
-//! Owns: the process, the last lines it printed.
-//! Always holds: it is the first process of its own process namespace, as in a real container
-//! (etcd ends differently there); its number is never used after the process was reaped.
-//! Deliberately does not know: why it is started, what its exit means.
+//! Invariants: the process is PID 1 of its own PID namespace, as in a real container (etcd exits differently as PID 1).
+//! Its PID is never used after it has been reaped.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -28,36 +26,36 @@ use parking_lot::Mutex;
 
 use super::{bind::Bind, image};
 
-/// Lines of output that are kept.
+/// Maximum number of output lines kept per process.
 const LOG_LINES_MAX: usize = 10_000;
 
-/// Everything that a process needs to be started.
+/// The configuration of a container process.
 #[derive(Debug)]
 pub(super) struct Launch {
     pub(super) network: OwnedFd,
     pub(super) hostname: String,
-    /// The container's root folder, with the image's files in it.
+    /// The container's root directory, which holds the image's files.
     pub(super) root: PathBuf,
-    /// In order: parents before what is mounted inside them.
+    /// Bind mounts in mount order: parents before the mounts nested in them.
     pub(super) binds: Vec<Bind>,
     pub(super) argv: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
 }
 
-/// A started process. Dropping it does not end the process.
+/// Handle to a started process. Dropping it does not kill the process.
 #[derive(Clone, Debug)]
 pub(super) struct Process(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 struct State {
-    /// While it has not been reaped.
+    /// `None` once the process has been reaped.
     pid: Option<Pid>,
     lines: VecDeque<String>,
 }
 
 impl Launch {
-    /// Starts the process. `on_line` is called with each line that it prints; `on_exit` is called
-    /// once, after that, with its exit code, 128 + signal when killed.
+    /// Starts the process. Calls `on_line` for each output line, then `on_exit` once with the exit code (128 + signal
+    /// if killed).
     pub(super) fn start(
         self,
         on_line: impl Fn(&str) + Send + 'static,
@@ -86,7 +84,7 @@ impl Launch {
     }
 }
 
-/// A process that ends with whoever has this.
+/// Guard that kills the process when dropped.
 pub(super) struct Owned(pub(super) Process);
 
 impl Drop for Owned {
@@ -95,7 +93,7 @@ impl Drop for Owned {
     }
 }
 
-/// Gives the children of this thread the namespaces of a container on this network.
+/// Joins `network` and creates mount, PID, UTS and IPC namespaces for this thread's child processes.
 pub(super) fn isolate(network: &OwnedFd, hostname: &str) -> io::Result<()> {
     setns(network, CloneFlags::CLONE_NEWNET)?;
     unshare(
@@ -108,7 +106,7 @@ pub(super) fn isolate(network: &OwnedFd, hostname: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Where a program is, looked for and missed as a container runtime does.
+/// Resolves `name` against the `PATH` value `search`, with the same errors as a container runtime.
 pub(super) fn program(name: &str, search: &str) -> io::Result<PathBuf> {
     let (mut places, missing): (Vec<_>, _) = if name.contains('/') {
         (vec![PathBuf::from(name)], format!("stat {name}: no such file or directory"))
@@ -123,7 +121,7 @@ pub(super) fn program(name: &str, search: &str) -> io::Result<PathBuf> {
 }
 
 impl Process {
-    /// Watches what `spawn` starts with these standard streams; see [`Launch::start`].
+    /// Runs `spawn` on a new thread and monitors the child. See [`ContainerSpec::start`] for the callbacks.
     pub(super) fn start(
         spawn: impl FnOnce([Stdio; 3]) -> io::Result<Child> + Send + 'static,
         on_line: impl Fn(&str) + Send + 'static,
@@ -131,8 +129,7 @@ impl Process {
     ) -> io::Result<Self> {
         let (output, input) = io::pipe()?;
         let streams = [File::open("/dev/null")?.into(), input.try_clone()?.into(), input.into()];
-        // The namespaces of a thread are those of its children. This thread's only purpose is to
-        // have them; it ends as soon as the process is there.
+        // Children inherit the namespaces of the spawning thread, so use a short-lived thread.
         let started = thread::Builder::new().name("container".into()).spawn(|| spawn(streams))?;
         let child = started.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         let pid = Pid::from_raw(child.id().cast_signed());
@@ -141,10 +138,10 @@ impl Process {
         Ok(process)
     }
 
-    /// Sends a signal to the group that it leads.
+    /// Sends a signal to the process group that this process leads.
     pub(super) fn signal_group(&self, signal: Signal) {
         if let Some(pid) = self.0.lock().pid {
-            // Nobody may be left in it.
+            // The group may already be empty.
             let _ = killpg(pid, signal);
         }
     }
@@ -152,13 +149,12 @@ impl Process {
     /// Sends a signal, if the process has not ended yet.
     pub(super) fn signal(&self, signal: Signal) {
         if let Some(pid) = self.0.lock().pid {
-            // It may be a zombie already; that is not worth a word.
+            // The process may already be a zombie, which is harmless.
             let _ = kill(pid, signal);
         }
     }
 
-    /// Stops the process where it is. A signal takes effect in its own time, so this returns when
-    /// every thread has stopped, or the process has ended.
+    /// Sends `SIGSTOP` and waits until every thread has stopped or the process has exited.
     pub(super) fn freeze(&self) {
         let Some(pid) = self.0.lock().pid else { return };
         if kill(pid, Signal::SIGSTOP).is_ok() {
@@ -209,7 +205,7 @@ impl Process {
         }
     }
 
-    /// Waits for the end. The number is forgotten before the kernel may give it to another process.
+    /// Waits for the process and returns its exit code. Clears the PID before the kernel can reuse it.
     fn reap(&self, mut child: Child, pid: Pid) -> i32 {
         while waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT).is_err() {}
         self.0.lock().pid = None;

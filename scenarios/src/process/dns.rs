@@ -1,9 +1,7 @@
-//! The cluster's DNS on the wire, for processes that ask as every program does.
+//! UDP DNS server that answers queries for cluster names from a [`Resolve`].
 //!
-//! Owns: the UDP side: questions in, answers out.
-//! Always holds: only absolute names of the cluster's domain have addresses, so a client's search
-//! list is walked as on a real cluster; every answer is made afresh, nothing is cached here.
-//! Deliberately does not know: which names there are; that is the [`Resolve`]r's.
+//! Only fully qualified names in the cluster domain resolve, so clients walk their search list as on a real cluster.
+//! Nothing is cached.
 
 use std::{
     fmt, io,
@@ -21,14 +19,14 @@ use simulator::net::Resolve;
 
 pub(super) const PORT: u16 = 53;
 
-/// As CoreDNS's `kubernetes` plugin answers by default.
+/// Default TTL of CoreDNS's `kubernetes` plugin.
 const TTL_SECONDS: u32 = 5;
 
 const DOMAIN: &str = ".cluster.local";
 
-/// The servers of a run, which live as long as its process.
+/// Handle to the DNS server threads, which run until the process exits.
 pub(super) struct Dns {
-    /// Whose names are served now; before the first world there are none.
+    /// The current resolver, or `None` before the first world starts.
     names: Arc<Mutex<Option<Arc<dyn Resolve>>>>,
 }
 
@@ -39,7 +37,7 @@ impl fmt::Debug for Dns {
 }
 
 impl Dns {
-    /// Answers on each address from now on.
+    /// Starts a server thread on each address.
     pub(super) fn serve(addresses: &[Ipv4Addr]) -> io::Result<Self> {
         let names = Arc::default();
         for address in addresses {
@@ -51,7 +49,7 @@ impl Dns {
         Ok(Self { names })
     }
 
-    /// Answers with these names instead of those before.
+    /// Replaces the resolver that answers queries.
     pub(super) fn switch_to(&self, names: Arc<dyn Resolve>) {
         *self.names.lock() = Some(names);
     }
@@ -60,7 +58,7 @@ impl Dns {
 fn answer_all(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
     let mut packet = [0; 4096];
     loop {
-        // Errors of one datagram (a client that is gone: ECONNREFUSED) are not the next one's.
+        // Ignore per-datagram errors, such as ECONNREFUSED from a client that has exited.
         let Ok((length, client)) = socket.recv_from(&mut packet) else {
             continue;
         };
@@ -72,7 +70,7 @@ fn answer_all(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
     }
 }
 
-/// The reply to one datagram; none for what is not a question.
+/// Builds the response to one datagram. Returns `None` if it is not a DNS query.
 pub(super) fn reply(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
     let question = Message::from_vec(packet).ok()?;
     if question.metadata.message_type != MessageType::Query {
@@ -116,7 +114,7 @@ mod tests {
 
     impl Resolve for One {
         fn resolve(&self, name: &str) -> Vec<IpAddr> {
-            // The short form is the resolver's courtesy to simulated clients.
+            // The resolver also accepts the short form, for simulated clients.
             match name {
                 "demo-0.demo.default.svc.cluster.local" | "demo-0.demo.default.svc" => {
                     vec![[10, 244, 0, 2].into()]

@@ -1,9 +1,7 @@
-//! The inside: what a run finds in the namespaces it has to itself.
+//! Sets up the inside of a run's private namespaces: a tmpfs, the pod network, DNS and resolver settings.
 //!
-//! Owns: the proof of being inside ([`Enclosure`]), the disk in memory, the run's own addresses,
-//! its DNS and its resolver settings.
-//! Always holds: whoever has an [`Enclosure`] may mount, make interfaces and start pods without
-//! the host seeing it; every file written below [`Enclosure::disk`] is gone when the run ends.
+//! Invariants: the holder of a [`NamespaceSandbox`] can mount, create interfaces and start pods without affecting the
+//! host. All files under [`NamespaceSandbox::tmpfs_dir`] disappear when the run ends.
 
 use std::{
     env, fs, io,
@@ -24,15 +22,14 @@ use simulator::net::Resolve;
 
 use super::{address::CLUSTER_DNS, dns::Dns, network, permission::CannotEnter};
 
-/// Tells the command inside who started it.
+/// Environment variable that passes the supervisor's PID to the sandboxed process.
 pub(super) const SUPERVISOR: &str = "SCENARIOS_SUPERVISOR_PID";
 
-/// Where the disk in memory is mounted, unseen from outside. A mount needs a folder that exists
-/// already (one made for it would stay behind after a kill), and this one is on every Linux while
-/// no run reads it or could be asked to write a report to it.
+/// Mount point of the run's private tmpfs. It must already exist, because a newly created directory would be left
+/// behind after a kill. `/sys/bus` exists on every Linux system, and no run reads or writes it.
 const DISK: &str = "/sys/bus";
 
-/// Namespaces that belong to this run. It can only be had from [`enter`](super::enter).
+/// Proof that this process runs in its own namespaces. Only [`enter_sandbox`](super::enter_sandbox) creates one.
 #[derive(Debug)]
 pub struct Enclosure {
     disk: PathBuf,
@@ -40,7 +37,7 @@ pub struct Enclosure {
 }
 
 impl Enclosure {
-    /// The enclosure that this process was started in, or nothing when it is still on the host.
+    /// Initialises the sandbox if this process was started inside one. Returns `None` on the host.
     pub(super) fn adopt() -> Result<Option<Self>, CannotEnter> {
         let Some(supervisor) = env::var(SUPERVISOR).ok().and_then(|pid| pid.parse::<u32>().ok())
         else {
@@ -49,52 +46,51 @@ impl Enclosure {
         if std::process::id() != 1 {
             return Ok(None);
         }
-        // The supervisor blocks signals to wait for them, and children inherit that.
+        // Undo the signal mask inherited from the supervisor.
         SigSet::all()
             .thread_unblock()
-            .map_err(|errno| CannotEnter::step("hear signals", errno.into()))?;
+            .map_err(|errno| CannotEnter::step("unblock signals", errno.into()))?;
         die_with(supervisor)?;
         furnish().map(Some)
     }
 
-    /// Lets every process of the run, and its pods, look these names up from now on.
+    /// Makes the sandbox's DNS server answer queries from `names`.
     pub fn answer_with(&self, names: Arc<dyn Resolve>) {
         self.dns.switch_to(names);
     }
 
-    /// A folder in memory, of this run alone.
+    /// Returns the run's private in-memory directory.
     #[must_use]
     pub fn disk(&self) -> &Path {
         &self.disk
     }
 }
 
-/// Has the kernel kill this process, the first of its namespace, when its supervisor dies.
+/// Makes the kernel kill this process, PID 1 of its namespace, when the supervisor dies.
 fn die_with(supervisor: u32) -> Result<(), CannotEnter> {
-    prctl::set_pdeathsig(Signal::SIGKILL).map_err(|errno| {
-        CannotEnter::step("be tied to the command that was called", errno.into())
-    })?;
-    // It may have died before the line above; then somebody else is the parent by now. `getppid`
-    // cannot tell across namespaces, but the host's /proc, still mounted here, can.
+    prctl::set_pdeathsig(Signal::SIGKILL)
+        .map_err(|errno| CannotEnter::step("set the parent-death signal", errno.into()))?;
+    // The supervisor may have died before the call above, which reparents this process. `getppid` does not work across
+    // PID namespaces, so read the host's /proc, which is still mounted.
     let stat = fs::read_to_string("/proc/self/stat")
         .map_err(|source| CannotEnter::step("read /proc/self/stat", source))?;
     if parent(&stat) == Some(supervisor) { Ok(()) } else { Err(CannotEnter::Orphan) }
 }
 
-/// The fourth field; the second may contain blanks and brackets.
+/// Parses the parent PID, the fourth field of `/proc/PID/stat`. The second field may contain spaces and parentheses.
 fn parent(stat: &str) -> Option<u32> {
     stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
 
 fn furnish() -> Result<Enclosure, CannotEnter> {
     let step = |step| move |source| CannotEnter::step(step, source);
-    remount("/", MsFlags::MS_PRIVATE | MsFlags::MS_REC).map_err(step("keep mounts to itself"))?;
+    remount("/", MsFlags::MS_PRIVATE | MsFlags::MS_REC).map_err(step("make mounts private"))?;
     mount(Some("run"), DISK, Some("tmpfs"), MsFlags::empty(), Some("mode=0755"))
-        .map_err(|errno| CannotEnter::step("mount a disk in memory", errno.into()))?;
+        .map_err(|errno| CannotEnter::step("mount a tmpfs", errno.into()))?;
     let disk = PathBuf::from(DISK);
     resolve_like_a_pod(&disk).map_err(step("use the simulated cluster's DNS"))?;
-    fs::write("/proc/sys/net/ipv4/ip_forward", "1").map_err(step("forward between pods"))?;
-    network::prepare().map_err(step("make the pods' network"))?;
+    fs::write("/proc/sys/net/ipv4/ip_forward", "1").map_err(step("enable IP forwarding"))?;
+    network::prepare().map_err(step("set up the pod network"))?;
     let dns = Dns::serve(&[CLUSTER_DNS, Ipv4Addr::LOCALHOST]).map_err(step("serve DNS"))?;
     Ok(Enclosure { disk, dns })
 }
@@ -103,15 +99,15 @@ fn remount(target: &str, flags: MsFlags) -> io::Result<()> {
     Ok(mount(None::<&str>, target, None::<&str>, flags, None::<&str>)?)
 }
 
-/// Points the C library of this process at the cluster's DNS and at nothing else: a host that asks
-/// a resolver daemon through a socket file would bypass it.
+/// Makes libc resolve names only through the cluster DNS. Also replaces `nsswitch.conf`, because a resolver daemon on
+/// the host would bypass it.
 fn resolve_like_a_pod(disk: &Path) -> io::Result<()> {
     let settings = [
         ("/etc/resolv.conf", resolv_conf(&["svc.cluster.local", "cluster.local"])),
         ("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n".to_owned()),
     ];
     for (target, content) in settings {
-        // A host without the file: the C library then asks 127.0.0.1, where the DNS listens too.
+        // If the host lacks the file, libc queries 127.0.0.1, where the DNS server also listens.
         let Ok(target) = fs::canonicalize(target) else {
             continue;
         };
@@ -122,11 +118,11 @@ fn resolve_like_a_pod(disk: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Where a pod of the namespace that scenarios take place in looks for short names.
+/// DNS search domains of a pod in the `default` namespace, where scenarios run.
 pub(super) const SEARCHED: [&str; 3] =
     ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"];
 
-/// What the kubelet writes for `dnsPolicy: ClusterFirst`.
+/// Returns the `resolv.conf` that the kubelet writes for `dnsPolicy: ClusterFirst`.
 pub(super) fn resolv_conf(search: &[&str]) -> String {
     format!("search {}\nnameserver {CLUSTER_DNS}\noptions ndots:5\n", search.join(" "))
 }

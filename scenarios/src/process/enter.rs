@@ -1,10 +1,8 @@
-//! The way into a run's own namespaces, and the watch over who went in.
+//! Creates a run's private namespaces, re-executes the current command inside them, and forwards signals and the exit
+//! code.
 //!
-//! Owns: making the namespaces, starting this same command again inside them, passing on its
-//! signals and its exit code.
-//! Always holds: nothing that runs inside outlives this process, however it ends: the kernel kills
-//! the first process inside when this one dies, and with it everything else in there.
-//! Deliberately does not know: what the command does, what the inside looks like.
+//! Invariants: nothing in the sandbox outlives the supervisor. When it dies, the kernel kills PID 1 of the sandbox and
+//! with it every other process there.
 
 use std::{
     env, fs, io,
@@ -31,26 +29,27 @@ use super::{
 
 use crate::stop_signal::ENDS_WITH_ITS_PARENT;
 
-/// How long the command may take to end after it was asked to; then it is killed.
+/// Time the sandboxed process has to exit after a signal before it is killed.
 const GRACE_SECONDS: u32 = 3;
 
 const FORWARDED: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
 
-/// Which of the two processes this one turned out to be.
+/// Whether this process is the sandboxed command or its supervisor.
 pub enum Side {
-    /// The command proper, in namespaces of its own.
+    /// The re-executed command, inside the sandbox.
     Inside(Enclosure),
-    /// The one that was called. The command has run inside and ended; nothing is left to do.
+    /// The supervisor, after the sandboxed command has exited with this code.
     Outside(ExitCode),
 }
 
-/// Takes the command into namespaces of its own: network, mounts, processes, and users unless it
-/// runs as root. The command is started once more inside, with the same arguments.
+/// Re-executes the current command in new network, mount and PID namespaces, plus a user namespace unless it runs as
+/// root.
 ///
-/// Call it first thing in `main`: a process with threads may not make a user namespace.
+/// Call this at the start of `main`: a multithreaded process cannot create a user namespace.
 ///
 /// # Errors
-/// When the system does not let this user have namespaces; the text says what to do.
+///
+/// If this user may not create namespaces. The message says how to allow it.
 pub fn enter() -> Result<Side, CannotEnter> {
     if let Some(enclosure) = Enclosure::adopt()? {
         return Ok(Side::Inside(enclosure));
@@ -59,7 +58,7 @@ pub fn enter() -> Result<Side, CannotEnter> {
     supervise().map(Side::Outside).map_err(|source| CannotEnter::Start { source })
 }
 
-/// Makes the namespaces. Only children of this process will be in the process namespace.
+/// Creates the namespaces. Only children of this process enter the new PID namespace.
 fn leave_the_host() -> Result<(), CannotEnter> {
     let ours = CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWNS
@@ -68,21 +67,21 @@ fn leave_the_host() -> Result<(), CannotEnter> {
         | CloneFlags::CLONE_NEWUTS;
     if geteuid().is_root() {
         match unshare(ours) {
-            // Root without the capability, as in most containers, may do what a user may do.
+            // Root lacks the capability in most containers. Fall back to a user namespace.
             Err(Errno::EPERM) => {}
             done => return done.map_err(CannotEnter::namespaces),
         }
     }
     let (user, group) = (geteuid(), getegid());
     alone(|| unshare(ours | CloneFlags::CLONE_NEWUSER)).map_err(CannotEnter::namespaces)?;
-    // Without this line the kernel does not let an ordinary user write the group map.
+    // An unprivileged user must deny `setgroups` before writing the group map.
     fs::write("/proc/self/setgroups", "deny")
         .and_then(|()| fs::write("/proc/self/uid_map", format!("0 {user} 1")))
         .and_then(|()| fs::write("/proc/self/gid_map", format!("0 {group} 1")))
         .map_err(|source| CannotEnter::step("become root of the new user namespace", source))
 }
 
-/// Tries until this process has no other thread. One that was joined may still be on its way out.
+/// Retries `attempt` while it fails with `EINVAL`, because a joined thread may still be exiting.
 #[expect(clippy::disallowed_methods, reason = "nothing is simulated yet")]
 fn alone(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
     for _ in 0..100 {
@@ -94,12 +93,12 @@ fn alone(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
     attempt()
 }
 
-/// Runs this same command inside and stays until it has ended.
+/// Runs the current command in the sandbox, forwards signals to it, and returns its exit code.
 fn supervise() -> io::Result<ExitCode> {
     let mut awaited: SigSet = FORWARDED.into_iter().collect();
     awaited.add(Signal::SIGCHLD);
     awaited.add(Signal::SIGALRM);
-    // Blocked, signals wait in line; a forwarded one must not end this process first.
+    // Block the signals so that they queue up instead of terminating the supervisor.
     awaited.thread_block()?;
     if env::var_os(ENDS_WITH_ITS_PARENT).is_some() {
         prctl::set_pdeathsig(Signal::SIGKILL)?;
@@ -114,7 +113,7 @@ fn supervise() -> io::Result<ExitCode> {
         }
         match signal {
             Signal::SIGCHLD => {}
-            // Who calls twice means it.
+            // A second signal, or the end of the grace period, kills the command.
             _ if asked_to_end.is_some() => kill(command, Signal::SIGKILL)?,
             signal => {
                 asked_to_end = Some(signal);
@@ -124,13 +123,13 @@ fn supervise() -> io::Result<ExitCode> {
     }
 }
 
-/// Lets the command end in its own way if it has one, within a time limit. As the first process of
-/// its namespace it would not even notice a signal that it has no handler for.
+/// Forwards `signal` and starts the grace period. Kills the process if it has no handler, because PID 1 ignores
+/// unhandled signals.
 fn end(command: Pid, signal: Signal) -> nix::Result<()> {
     if !handles(command, signal) {
         return kill(command, Signal::SIGKILL);
     }
-    // No thread could sleep instead: there can be none after a process namespace was made.
+    // Use an alarm, because threads cannot be spawned after unsharing the PID namespace.
     alarm::set(GRACE_SECONDS);
     kill(command, signal)
 }
@@ -140,7 +139,7 @@ fn handles(process: Pid, signal: Signal) -> bool {
     caught(&status).is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
 }
 
-/// The signals that a process has handlers for, one bit each.
+/// Parses the `SigCgt` bit mask of handled signals from `/proc/PID/status`.
 fn caught(status: &str) -> Option<u64> {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
     u64::from_str_radix(mask.trim(), 16).ok()
@@ -156,8 +155,8 @@ fn start_inside() -> io::Result<Child> {
         .spawn()
 }
 
-/// As a shell tells it: 128 and the signal for a process that a signal ended, which is the one
-/// that was asked for even when it took more to end it.
+/// Converts `status` to a shell-style exit code: 128 + signal if killed. Reports the forwarded signal even if `SIGKILL`
+/// was needed.
 fn exit_code(status: ExitStatus, asked_to_end: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| asked_to_end.map_or(signal, |asked| asked as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

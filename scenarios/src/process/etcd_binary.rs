@@ -1,8 +1,4 @@
-//! The etcd program that stands behind the pods' image.
-//!
-//! Owns: where it is looked for, and its version.
-//! Always holds: an [`EtcdBinary`] has answered `--version`.
-//! Deliberately does not know: how it is run in a pod.
+//! Finds the etcd executable that pods run, and reads its version.
 
 use std::{
     env,
@@ -13,14 +9,14 @@ use std::{
     process::Command,
 };
 
-/// The variable that names the program.
+/// Environment variable that holds the path of the etcd executable.
 const VARIABLE: &str = "ETCD_BIN";
 
-/// An etcd program that runs on this machine.
+/// An etcd executable on this machine that has answered `--version`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdBinary {
     pub path: PathBuf,
-    /// Its version without a leading `v`, for example `3.5.21`.
+    /// The version without a leading `v`, for example `3.5.21`.
     pub version: String,
 }
 
@@ -30,31 +26,32 @@ impl fmt::Display for EtcdBinary {
     }
 }
 
-/// There is no etcd to run.
+/// No usable etcd executable was found.
 #[derive(Debug, thiserror::Error)]
 pub enum NoEtcd {
-    /// Nobody named one and none is installed.
+    /// No path was given, and etcd is not on the `PATH`.
     #[error(
-        "failed to find etcd: give its path with --etcd, in the variable ETCD_BIN, or put it on the PATH.\n  \
-         Releases are at https://github.com/etcd-io/etcd/releases; a package etcd-server may be older than 3.5"
+        "failed to find etcd: pass its path with --etcd, set ETCD_BIN, or put it on the \
+         PATH.\n  Download it from https://github.com/etcd-io/etcd/releases; your distribution's \
+         etcd-server package may be older than 3.5"
     )]
     NotFound,
-    /// What was named is no program.
+    /// The path is not a working etcd executable.
     #[error("failed to use {} (from {named_by}) as etcd: {reason}", path.display())]
     NotEtcd {
         path: PathBuf,
-        /// `--etcd`, `ETCD_BIN` or `PATH`.
+        /// The source of the path: `--etcd`, `ETCD_BIN` or `PATH`.
         named_by: &'static str,
-        /// What is wrong with it.
         reason: String,
     },
 }
 
 impl EtcdBinary {
-    /// The etcd that `--etcd` names; else the one of `ETCD_BIN`; else the first on the `PATH`.
+    /// Finds etcd through `--etcd`, then `ETCD_BIN`, then the `PATH`.
     ///
     /// # Errors
-    /// When there is none, or when the one that was named does not answer `--version` as etcd does.
+    ///
+    /// If there is none, or if its `--version` output is not etcd's.
     pub fn find(option: Option<&Path>) -> Result<Self, NoEtcd> {
         Self::find_in(option, env::var_os(VARIABLE).as_deref(), env::var_os("PATH").as_deref())
     }
@@ -83,7 +80,7 @@ impl EtcdBinary {
         let found = fs::canonicalize(path).map_err(|error| no(error.to_string()))?;
         let text = ask_version(&found).map_err(|error| no(error.to_string()))?;
         let version = parse_version(&text)
-            .ok_or_else(|| no("its answer to --version is not etcd's".to_owned()))?;
+            .ok_or_else(|| no("its --version output contains no etcd version".to_owned()))?;
         Ok(Self { path: found, version: version.to_owned() })
     }
 }
@@ -125,7 +122,7 @@ mod tests {
         let found = EtcdBinary::find_in(None, Some(variable.as_os_str()), search).unwrap();
         assert_eq!(found.version, "3.6.16");
         let found = EtcdBinary::find_in(None, Some(OsStr::new("")), search).unwrap();
-        assert_eq!(found.version, "3.4.0", "an empty variable names nothing");
+        assert_eq!(found.version, "3.4.0", "an empty ETCD_BIN is ignored");
     }
 
     #[test]

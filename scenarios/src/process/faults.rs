@@ -1,7 +1,5 @@
-//! Breaking things from outside, as real machines and networks do.
-//!
-//! Owns: a handle for each fault that this world can do.
-//! Always holds: the kubelet is not told; it finds out as it would on a real node.
+//! Fault injection for pods that are real processes. The kubelet is not notified, and detects faults as it would on a
+//! real node.
 
 use std::{fs, io, net::Ipv4Addr, sync::Arc};
 
@@ -14,7 +12,7 @@ use super::{
     runtime::{Pod, Pods, ProcessRuntime},
 };
 
-/// There is no such pod on any node.
+/// The pod does not exist on any node.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to find pod {namespace}/{name}: no node runs it")]
 pub struct NoSuchPod {
@@ -28,14 +26,14 @@ impl From<NoSuchPod> for io::Error {
     }
 }
 
-/// Breaks the pods of one runtime. Pods are named as `namespace, name`.
+/// Injects faults into the pods of one runtime. Pods are identified by namespace and name.
 #[derive(Clone)]
 pub struct Faults {
     pods: Arc<Mutex<Pods>>,
 }
 
 impl ProcessRuntime {
-    /// A handle that breaks things, usable while the kubelet has the runtime.
+    /// Returns a fault injector that stays usable after the kubelet takes ownership of the runtime.
     #[must_use]
     pub fn faults(&self) -> Faults {
         Faults { pods: Arc::clone(&self.pods) }
@@ -51,9 +49,10 @@ impl Faults {
         self.signal(namespace, name, Signal::SIGKILL)
     }
 
-    /// Freezes every process of the pod (`SIGSTOP`): its kernel accepts, nobody answers.
+    /// Sends `SIGSTOP` to every process of the pod. Connections are still accepted but get no response.
     ///
     /// # Errors
+    ///
     /// When there is no such pod.
     pub fn pause(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
         self.with(namespace, name, |pod| {
@@ -61,18 +60,20 @@ impl Faults {
         })
     }
 
-    /// Ends a freeze.
+    /// Sends `SIGCONT` to every process of the pod.
     ///
     /// # Errors
+    ///
     /// When there is no such pod.
     pub fn resume(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
         self.signal(namespace, name, Signal::SIGCONT)
     }
 
-    /// Empties a persistent volume under whoever has it open.
+    /// Deletes the contents of a persistent volume, even if a process is using it.
     ///
     /// # Errors
-    /// When the folder cannot be emptied.
+    ///
+    /// When the directory cannot be emptied.
     pub fn wipe_volume(&self, volume: &str) -> io::Result<()> {
         let folder = self.pods.lock().volume(volume);
         for entry in fs::read_dir(folder)? {
@@ -86,29 +87,32 @@ impl Faults {
         Ok(())
     }
 
-    /// Drops all packets from one pod to another, in this direction only, until [`Faults::heal`].
-    /// It holds for the addresses the pods have now.
+    /// Drops all packets from `from` to `to`, in that direction only, until [`ProcessFaultInjector::heal`]. Applies to
+    /// the pods' current IPs.
     ///
     /// # Errors
-    /// When a pod is missing or the kernel refuses.
+    ///
+    /// When a pod is missing or the netlink request fails.
     pub fn cut(&self, from: (&str, &str), to: (&str, &str)) -> io::Result<Cut> {
         let (from, to) = (self.address(from)?, self.address(to)?);
         network::cut(from, to)?;
         Ok(Cut { from, to })
     }
 
-    /// Ends a cut.
+    /// Removes a one-way network partition.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    ///
+    /// When the netlink request fails.
     pub fn heal(&self, cut: &Cut) -> io::Result<()> {
         network::heal(cut.from, cut.to)
     }
 
-    /// Pulls the pod's network cable, or puts it back.
+    /// Brings the pod's network link up or down.
     ///
     /// # Errors
-    /// When there is no such pod or the kernel refuses.
+    ///
+    /// When there is no such pod or the netlink request fails.
     pub fn plug(&self, namespace: &str, name: &str, plugged: bool) -> io::Result<()> {
         self.with(namespace, name, |pod| pod.network.plug(plugged))?
     }
@@ -135,7 +139,7 @@ impl Faults {
     }
 }
 
-/// One direction that is cut.
+/// An active one-way network partition between two pod IPs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cut {
     from: Ipv4Addr,

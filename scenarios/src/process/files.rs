@@ -1,8 +1,7 @@
-//! ConfigMap and Secret volumes as files.
+//! Writes ConfigMap and Secret volumes to disk.
 //!
-//! Owns: the folder's layout and its atomic replacement.
-//! Always holds: a reader sees all files of one content or all of the next, never a mixture: as
-//! with the kubelet, each visible name leads through the one link `..data` to the content.
+//! Updates are atomic: as with the kubelet, each file is a symlink through `..data`, which points to the current
+//! content.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +13,7 @@ use std::{
 
 const CURRENT: &str = "..data";
 
-/// Makes a folder show exactly these files.
+/// Atomically replaces the contents of `folder` with `files`.
 pub(super) fn replace(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let old = fs::read_link(folder.join(CURRENT)).ok();
@@ -30,7 +29,7 @@ pub(super) fn replace(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::R
     old.map_or(Ok(()), |old| fs::remove_dir_all(folder.join(old)))
 }
 
-/// Content folders are numbered: `..1`, `..2`.
+/// Returns the name of the next content directory: `..1`, `..2`, and so on.
 fn next_generation(old: Option<&Path>) -> PathBuf {
     let number = old
         .and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok())
@@ -38,7 +37,7 @@ fn next_generation(old: Option<&Path>) -> PathBuf {
     PathBuf::from(format!("..{}", number + 1))
 }
 
-/// Adds the links of new names and removes those of names that are gone.
+/// Creates symlinks for new files and removes those of deleted files.
 fn show(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     for name in files.keys() {
         let link = folder.join(name);
@@ -55,7 +54,7 @@ fn show(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     Ok(())
 }
 
-/// Keys of a ConfigMap cannot begin with two dots.
+/// Whether `name` is a bookkeeping entry. ConfigMap keys cannot start with `..`.
 fn is_internal(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b"..")
 }
@@ -93,7 +92,7 @@ mod tests {
         for text in ["1", "2", "3"] {
             replace(dir.path(), &content(&[("a", text)])).unwrap();
         }
-        // One content folder, the link to it, the visible name.
+        // The content directory, the `..data` link and the file's link.
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);
     }
 }

@@ -1,7 +1,6 @@
-//! The image that pods run: etcd's official one, put together from a program on this machine.
+//! Emulates the official etcd image with an etcd executable from this machine.
 //!
-//! Owns: which image references exist, and what a container of them finds in its root folder.
-//! Always holds: the program behind an image has exactly the version that the reference asks for.
+//! Invariants: the executable's version exactly matches the image tag.
 
 use std::{
     fs, io,
@@ -16,19 +15,19 @@ use super::{
     libraries,
 };
 
-/// Where the image has its program.
+/// Path of the etcd executable in the image.
 pub(super) const PROGRAM: &str = "/usr/local/bin/etcd";
 
-/// Where a container starts.
+/// Working directory of a container.
 pub(super) const WORKING_FOLDER: &str = "/var/lib/etcd/";
 
-/// What the image sets; a container's own environment wins.
+/// Default environment of the image. The container's `env` overrides it.
 pub(super) const ENVIRONMENT: [(&str, &str); 2] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
     ("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt"),
 ];
 
-/// Devices of the host that every container has.
+/// Host devices that are mounted into every container.
 const DEVICES: [&str; 4] = ["/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"];
 
 const FOLDERS: [&str; 4] = ["tmp", "var/etcd", "var/lib/etcd", "etc"];
@@ -42,7 +41,7 @@ const FILES: [(&str, &str); 3] = [
     ("etc/nsswitch.conf", "hosts: files dns\n"),
 ];
 
-/// The images that can be pulled in this world.
+/// The etcd images that can be pulled, one per available executable.
 #[derive(Debug)]
 pub(super) struct Images(Vec<EtcdBinary>);
 
@@ -51,26 +50,28 @@ impl Images {
         Self(programs)
     }
 
-    /// The program behind an image reference.
+    /// Returns the etcd executable for an image reference, or `ErrImagePull`.
     pub(super) fn pull(&self, reference: &str) -> Result<&EtcdBinary, StartFailed> {
         let failed = |message| StartFailed { reason: "ErrImagePull".into(), message };
         let Some(version) = etcd_version(reference) else {
             return Err(failed(format!(
-                "not modelled: \"{reference}\" is not an image of etcd with a version, and this world runs no other"
+                "not modelled: \"{reference}\" is not an etcd image with a version tag, and the \
+                 process world runs only those"
             )));
         };
         self.0.iter().find(|program| program.version == version).ok_or_else(|| {
             let there: Vec<_> = self.0.iter().map(ToString::to_string).collect();
             failed(format!(
-                "failed to pull \"{reference}\": this world has {}; give the path of an etcd {version} with --etcd",
+                "failed to pull \"{reference}\": only {} available; pass the path of etcd \
+                 {version} with --etcd",
                 there.join(", ")
             ))
         })
     }
 }
 
-/// The version in a reference such as `quay.io/coreos/etcd:v3.5.21` or
-/// `registry.k8s.io/etcd:3.5.21-0`, whose suffix counts builds of the image.
+/// Extracts the etcd version from a reference such as `quay.io/coreos/etcd:v3.5.21` or `registry.k8s.io/etcd:3.5.21-0`,
+/// dropping the image build suffix.
 fn etcd_version(reference: &str) -> Option<&str> {
     let name = reference.rsplit('/').next()?;
     let tag = name.split('@').next()?.strip_prefix("etcd:")?;
@@ -81,14 +82,14 @@ fn etcd_version(reference: &str) -> Option<&str> {
     })
 }
 
-/// What a container runs. The official image has a default command and no entry point, so
-/// arguments alone take the command's place, as on a real cluster.
+/// Returns the container's command line. The official image has a default command and no entrypoint, so `args` alone
+/// replace the command.
 pub(super) fn argv(container: &Container) -> Vec<String> {
     let argv: Vec<_> = container.command.iter().chain(&container.args).cloned().collect();
     if argv.is_empty() { vec![PROGRAM.to_owned()] } else { argv }
 }
 
-/// Writes the image's files below `root`, with empty places for the program and the devices.
+/// Writes the image's files under `root`, with empty mount points for the executable and the devices.
 pub(super) fn unpack(root: &Path) -> io::Result<()> {
     for folder in FOLDERS {
         fs::create_dir_all(root.join(folder))?;
@@ -104,8 +105,7 @@ pub(super) fn unpack(root: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The parts of the image that are not copied: the program, the devices, and the libraries if the
-/// program needs any.
+/// Returns the bind mounts for the executable, the devices and any shared libraries that it needs.
 pub(super) fn binds(program: &Path) -> io::Result<Vec<Bind>> {
     let shared = DEVICES.into_iter().chain(libraries::needed_by(program)?);
     let shared = shared.map(|path| (PathBuf::from(path), path));

@@ -1,25 +1,21 @@
-//! What a program needs besides itself.
-//!
-//! Owns: telling a program that is linked dynamically from one that is not.
-//! Always holds: a static program, as etcd's releases are, sees nothing of the host.
-//! Deliberately does not know: which libraries a program asks for; it is shown the host's folders.
+//! Detects dynamically linked executables, which need the host's library directories mounted. Static ones, such as etcd
+//! releases, get none.
 
 use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 
-/// Where hosts keep shared libraries and the loader.
+/// Host directories that hold shared libraries and the dynamic loader.
 const FOLDERS: [&str; 5] = ["/lib", "/lib32", "/lib64", "/usr/lib", "/usr/lib64"];
 
-/// The loader's entry among an ELF file's program headers.
+/// ELF program header type that names the dynamic loader.
 const PT_INTERP: u32 = 3;
 
-/// The host's folders that the program cannot run without. Debian's etcd is such a program.
+/// Returns the host's library directories if `program` is dynamically linked, as Debian's etcd is.
 pub(super) fn needed_by(program: &Path) -> io::Result<Vec<&'static str>> {
     let folders = FOLDERS.into_iter().filter(|folder| Path::new(folder).is_dir());
     Ok(if has_loader(&File::open(program)?)? { folders.collect() } else { Vec::new() })
 }
 
-/// Reads the header of a 64-bit little-endian ELF file; a script or another format has a loader of
-/// another kind and is no etcd.
+/// Whether a 64-bit little-endian ELF file has a `PT_INTERP` header. Fails for scripts and other formats.
 fn has_loader(program: &File) -> io::Result<bool> {
     if read::<6>(program, 0)? != *b"\x7fELF\x02\x01" {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "not a 64-bit ELF program"));
@@ -48,7 +44,7 @@ mod tests {
 
     #[test]
     fn a_dynamic_program_is_shown_the_hosts_libraries() {
-        // This test itself is one on the usual targets.
+        // On glibc targets, the test executable is dynamically linked.
         if cfg!(target_env = "gnu") {
             let test = std::env::current_exe().unwrap();
             assert!(needed_by(&test).unwrap().contains(&"/lib"));

@@ -1,12 +1,10 @@
-//! The machinery of the world `process`: pods of a simulated Kubernetes that are real etcd processes.
+//! The `process` world's container runtime: pods of the simulated Kubernetes run as real etcd processes.
 //!
-//! Reading order: [`enter`] takes the command into namespaces of its own, `enclosure` is what it
-//! finds there; [`EtcdBinary`] is found on the host; [`ProcessRuntime`] is what the simulated
-//! kubelet calls, and `network`, `dns`, `image`, `files`, `container`, `bind` and `probe` are its parts.
-//! [`OperatorProgram`] and [`Busybox`] are real processes too, which reach a simulated network over a `bridge`.
+//! [`enter_sandbox`] re-executes the command in private Linux namespaces. There the simulated kubelet uses
+//! [`ProcessRuntime`] to run an [`EtcdBinary`] from the host. [`OperatorProgram`] and [`Busybox`] are real processes
+//! that reach the simulated network through a `bridge`.
 //!
-//! Always holds: a run leaves nothing behind, however it ends: no process, mount, interface or file.
-//! Deliberately does not know: what operators do, what a scenario is.
+//! Invariants: a run leaves no process, mount, interface or file behind, however it ends.
 
 mod address;
 mod bind;

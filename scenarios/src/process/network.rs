@@ -1,9 +1,7 @@
-//! The pods' network: one network namespace for each pod, routed through the run's own.
+//! The pod network: one network namespace per pod, routed through the sandbox's namespace.
 //!
-//! Owns: interfaces, routes, and what cuts them.
-//! Always holds: every pod reaches every other pod, the run and nothing else; a pod's namespace
-//! lives as long as its [`PodNetwork`], across restarts of its containers.
-//! Deliberately does not know: who gets which address, what runs in a pod.
+//! Invariants: a pod can reach only other pods and the harness. Its namespace lives as long as its [`PodNetwork`],
+//! across container restarts.
 
 use std::{
     fs::File,
@@ -22,14 +20,14 @@ use rtnetlink::{
 
 use super::address::{CLUSTER_DNS, GATEWAY};
 
-/// Loopback is the first interface of every network namespace.
+/// Interface index of loopback in every network namespace.
 const LOOPBACK: u32 = 1;
 
 /// The network namespace of one pod.
 #[derive(Debug)]
 pub(super) struct PodNetwork {
     namespace: OwnedFd,
-    /// This end of the cable, in the run's namespace.
+    /// Name of the sandbox-side end of the veth pair.
     link: String,
     ip: Ipv4Addr,
 }
@@ -39,12 +37,12 @@ impl PodNetwork {
         self.ip
     }
 
-    /// A second handle on the namespace, for a thread that enters it.
+    /// Duplicates the namespace's file descriptor, so that a thread can enter it.
     pub(super) fn namespace(&self) -> io::Result<OwnedFd> {
         self.namespace.try_clone()
     }
 
-    /// Removes the cable at once. The namespace itself goes when nothing holds it any more.
+    /// Deletes the veth pair. The namespace is freed once nothing references it.
     pub(super) fn remove(self) -> io::Result<()> {
         let link = self.link;
         in_namespace(None, async |netlink| {
@@ -53,7 +51,7 @@ impl PodNetwork {
         })
     }
 
-    /// Pulls the cable out (silence, as when the node is lost) or puts it back.
+    /// Brings the pod's link up or down. While it is down, packets are dropped as if the node had failed.
     pub(super) fn plug(&self, plugged: bool) -> io::Result<()> {
         let link = LinkUnspec::new_with_name(&self.link);
         let ip = self.ip;
@@ -63,17 +61,17 @@ impl PodNetwork {
             }
             let index = index_of(&netlink, &self.link).await?;
             netlink.link().set(link.up().build()).execute().await?;
-            // The kernel has dropped the route together with the link.
+            // The kernel removed the route when the link went down.
             route_to_pod(&netlink, index, ip).await
         })
     }
 }
 
-/// Gives the run's own namespace its addresses. Once, before the first pod.
+/// Assigns the gateway and DNS addresses in the sandbox's namespace. Call once, before adding pods.
 pub(super) fn prepare() -> io::Result<()> {
     in_namespace(None, async |netlink| {
         up(&netlink, LOOPBACK).await?;
-        // On the loopback, a prefix makes all of its addresses local.
+        // On loopback, every address in the prefix becomes local.
         for (address, prefix) in [(GATEWAY, 24), (CLUSTER_DNS, 32)] {
             netlink.address().add(LOOPBACK, address.into(), prefix).execute().await?;
         }
@@ -81,7 +79,7 @@ pub(super) fn prepare() -> io::Result<()> {
     })
 }
 
-/// Makes the network of one pod; `number` tells its cable from others.
+/// Creates a pod's network namespace and veth pair. `number` makes the interface names unique.
 pub(super) fn add_pod(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
     let namespace = new_namespace()?;
     let link = format!("pod{number}");
@@ -111,7 +109,7 @@ pub(super) fn add_pod(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
     Ok(PodNetwork { namespace, link, ip })
 }
 
-/// Makes a network in which all addresses of the cluster are its own, and has `listen` open sockets there.
+/// Creates a network namespace in which every cluster address is local, and runs `listen` in it to open sockets.
 pub(super) fn add_dead_end<T: Send>(
     listen: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<(OwnedFd, T)> {
@@ -124,7 +122,7 @@ pub(super) fn add_dead_end<T: Send>(
     Ok((namespace, sockets))
 }
 
-/// Drops every packet from one pod to another, silently, in this direction only.
+/// Silently drops all packets from `from` to `to`, in that direction only.
 pub(super) fn cut(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
     in_namespace(None, async |netlink| {
         netlink
@@ -173,7 +171,7 @@ fn new_namespace() -> io::Result<OwnedFd> {
     })
 }
 
-/// Talks to the kernel about one network namespace: the given one, or the run's own.
+/// Runs `talk` with a netlink connection to `namespace`, or to the sandbox's namespace if `None`.
 fn in_namespace<T: Send>(
     namespace: Option<&OwnedFd>,
     talk: impl AsyncFnOnce(Handle) -> Result<T, rtnetlink::Error> + Send,
@@ -191,8 +189,8 @@ fn in_namespace<T: Send>(
     })
 }
 
-/// A namespace belongs to a thread, so who changes it does so on a thread of its own. It also
-/// lets the callers be inside an async runtime. A conversation takes about a millisecond.
+/// Runs `work` on a temporary thread, because namespaces are per thread. This also lets callers be inside an async
+/// runtime. A call takes about a millisecond.
 fn on_a_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let worker = thread::Builder::new().name("network".into()).spawn_scoped(scope, work)?;

@@ -1,6 +1,6 @@
-//! What an operator's program finds around it: that of a pod, on the files of this machine.
+//! Runs an external operator executable in a pod-like environment on the host's filesystem.
 //!
-//! Always holds: of this process's environment it has `PATH` and `HOME` alone, so no proxy and no other cluster.
+//! Only `PATH` and `HOME` are inherited, so the operator cannot pick up a proxy or another cluster's kubeconfig.
 
 use std::{
     collections::BTreeMap,
@@ -27,14 +27,14 @@ const RESOLV_CONF: &str = "/var/run/resolv.conf";
 #[derive(Clone)]
 pub(super) struct OperatorPod {
     pub(super) name: String,
-    /// A line for `sh`.
+    /// Command line passed to `sh -c`.
     pub(super) command: String,
     pub(super) environment: BTreeMap<String, String>,
     pub(super) api_server: SocketAddr,
 }
 
 impl OperatorPod {
-    /// Call it on a thread that has nothing else to do: it is in the pod afterwards.
+    /// Starts the operator. Call this on a dedicated thread, which stays in the pod's namespaces afterwards.
     pub(super) fn spawn(
         self,
         network: &OwnedFd,
@@ -65,7 +65,7 @@ impl OperatorPod {
         fs::write(Path::new(ACCOUNT).join("token"), "simulated")?;
         fs::write(KUBECONFIG, self.kubeconfig())?;
         fs::write(RESOLV_CONF, resolv_conf(&SEARCHED))?;
-        // With systemd-resolved it was in the folder that is empty now.
+        // With systemd-resolved, the file was under `/var/run`, which the tmpfs hides.
         if let Some(folder) = resolver.parent().filter(|_| !resolver.exists()) {
             fs::create_dir_all(folder)?;
             fs::write(&resolver, "")?;

@@ -1,8 +1,7 @@
-//! Anybody's operator, as a process that is a host of a simulated world.
+//! Runs any operator executable as a host in the simulated network, and keeps its recent output.
 //!
-//! Owns: its lives, one after the other, and what it printed last.
-//! Always holds: it comes back a moment after each end, unless it is to stay away; an end that nobody here has seen to
-//! is told once. It ends with its handle.
+//! The process is restarted shortly after each exit unless it is held down. An exit that the harness did not cause is
+//! reported once. Dropping the handle kills the process.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,13 +30,14 @@ use super::{
 };
 use crate::world::{COMES_BACK, Calls, Done, Program, Strike, UnderTest, lacks};
 
-/// Enough for the head of a panic in Go.
+/// Number of output lines kept: enough for the start of a Go panic.
 const LINES: usize = 200;
 
-/// controller-runtime waits 15 s for the Lease of its last life, and asks every 2 s or so.
+/// Time a restarted operator may need to regain leadership: controller-runtime waits 15 s for the old Lease to expire,
+/// and retries about every 2 s.
 const WAITS_FOR_ITS_LEASE: Duration = Duration::from_secs(20);
 
-/// How it is run: lines for `sh`.
+/// Shell commands and environment for starting the operator under test.
 #[derive(Clone, Debug)]
 pub struct Commands {
     pub operator: String,
@@ -66,16 +66,18 @@ struct State {
     process: Option<Owned>,
     is_paused: bool,
     was_killed: bool,
-    /// When it was killed last, and how often it had written by then.
+    /// The time of the last kill, and the operator's write count at that time.
     last_death: Option<(Instant, u64)>,
     crash: Option<String>,
 }
 
 impl OperatorProgram {
-    /// Starts it on a host of its own; inside an [`Enclosure`](super::Enclosure) only.
+    /// Starts the operator on a new simulated host. Must be called inside a
+    /// [`NamespaceSandbox`](super::NamespaceSandbox).
     ///
     /// # Errors
-    /// When the world has no address left.
+    ///
+    /// When the simulated network has no free address.
     pub fn start(
         world: &World,
         commands: Commands,
@@ -223,7 +225,7 @@ impl Program for OperatorProgram {
             commands.operator = commands
                 .another_build
                 .take()
-                .ok_or_else(|| lacks(" (with --beside COMMAND it can)"))?;
+                .ok_or_else(|| lacks(" (pass --beside COMMAND to enable it)"))?;
         }
         let other = Self::start(&self.lives.world, commands, None);
         let other = other.map_err(|error| lacks(&format!(": {error}")))?;

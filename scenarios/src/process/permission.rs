@@ -1,36 +1,30 @@
-//! Why a system refuses namespaces, and what its owner can do about it.
-//!
-//! Owns: the error of entering and its advice.
-//! Always holds: a refusal names the setting that causes it, when the system shows one.
+//! Errors from creating the sandbox. Permission errors name the sysctl that causes them, if one is set.
 
 use std::{fmt::Write as _, fs, io};
 
 use nix::errno::Errno;
 
-/// A run could not get its own namespaces.
+/// A failure to create or enter the run's namespaces.
 #[derive(Debug, thiserror::Error)]
 pub enum CannotEnter {
     #[error("failed to {step}: {source}{advice}")]
     Refused {
         step: &'static str,
-        /// The answer of the system.
         source: io::Error,
-        /// What to do, on lines of its own.
+        /// Suggested remedies, each on its own line.
         advice: String,
     },
-    /// Threads are running already.
+    /// The process already has other threads.
     #[error(
-        "failed to make namespaces: this process already runs threads; enter first thing in main"
+        "failed to create namespaces: this process already has threads; enter the sandbox at \
+         the start of main"
     )]
     TooLate,
-    /// The command could not be started again inside.
-    #[error("failed to start this command again inside its namespaces: {source}")]
-    Start {
-        /// The answer of the system.
-        source: io::Error,
-    },
-    /// The command that was called is gone, so nobody would clean up.
-    #[error("failed to stay: the command that started this one has ended")]
+    /// The command could not be re-executed inside the namespaces.
+    #[error("failed to re-execute this command inside its namespaces: {source}")]
+    Start { source: io::Error },
+    /// The supervisor has exited, so nothing would clean up after the run.
+    #[error("failed to start the sandbox: its supervisor process has exited")]
     Orphan,
 }
 
@@ -38,7 +32,7 @@ impl CannotEnter {
     pub(super) fn namespaces(errno: Errno) -> Self {
         match errno {
             Errno::EINVAL => Self::TooLate,
-            errno => Self::step("make namespaces of its own", errno.into()),
+            errno => Self::step("create namespaces", errno.into()),
         }
     }
 
@@ -53,7 +47,7 @@ impl CannotEnter {
     }
 }
 
-/// A setting that keeps ordinary users out: its name, the value that does, the one that does not.
+/// Sysctls that can block unprivileged user namespaces: name, blocking value, allowing value.
 const SETTINGS: [(&str, &str, &str); 3] = [
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
     ("kernel.unprivileged_userns_clone", "0", "1"),
@@ -62,14 +56,15 @@ const SETTINGS: [(&str, &str, &str); 3] = [
 
 fn advice(setting: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
-        "\nreal processes need a network of their own, and this system does not let this user make one",
+        "\nreal processes need a private network namespace, and this user is not allowed to \
+         create one",
     );
     let mut found = false;
     for (name, closed, open) in SETTINGS {
         let path = format!("/proc/sys/{}", name.replace('.', "/"));
         if setting(&path).is_some_and(|value| value.trim() == closed) {
             found = true;
-            // Writing to a string does not fail.
+            // Writing to a `String` cannot fail.
             let _ = write!(text, "\n  {name} is {closed}: sudo sysctl -w {name}={open}");
         }
     }

@@ -1,6 +1,4 @@
-//! The kubelet's way to a pod that is a real process.
-//!
-//! Deliberately does not know: what is asked on it; that is the simulator's.
+//! TCP connections for the kubelet's probes of pods that are real processes.
 
 use std::{
     io::{self, ErrorKind},
@@ -10,7 +8,7 @@ use std::{
 use simulator::net::Stream;
 use tokio::net::TcpStream;
 
-/// Connects from where the run itself is. A refusal is told as a kubelet tells it.
+/// Connects from the sandbox's network namespace. Reports a refused connection with the kubelet's wording.
 pub(super) async fn connect(to: SocketAddr) -> io::Result<Stream> {
     let connected = TcpStream::connect(to).await;
     connected.map(Stream::new).map_err(|error| match error.kind() {
@@ -41,7 +39,7 @@ mod tests {
                 return std::future::pending().await;
             };
             let mut request = Vec::new();
-            // All of it: closing with unread bytes would reset the connection.
+            // Read the whole request: closing with unread bytes would reset the connection.
             while !request.ends_with(b"\r\n\r\n") {
                 stream.read_buf(&mut request).await.unwrap();
             }

@@ -1,9 +1,7 @@
-//! What the simulated kubelet calls: pods and containers as real processes.
+//! The container runtime that the simulated kubelet uses to run pods as real processes.
 //!
-//! Owns: the pods and containers of the run, their folders on the run's disk.
-//! Always holds: a pod's address and scratch folders outlive its containers, and a persistent
-//! volume outlives its pods; each container starts with a fresh root folder.
-//! Deliberately does not know: probes' thresholds, restarts, back-off; what etcd is, beyond an image.
+//! Invariants: a pod's IP and scratch volumes outlive its containers, and a persistent volume outlives its pods. Each
+//! container starts with a fresh root filesystem.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -46,7 +44,7 @@ pub struct ProcessRuntime {
     executor: Handle,
 }
 
-/// Everything that exists right now.
+/// All existing pods, with their IP and ID allocators.
 pub(super) struct Pods {
     disk: PathBuf,
     by_uid: BTreeMap<String, Pod>,
@@ -64,11 +62,11 @@ pub(super) struct Pod {
 
 struct Started {
     process: Process,
-    /// Mount path to folder of each [`Volume::Files`].
+    /// Host directory of each [`Volume::Files`], by mount path.
     files: BTreeMap<String, PathBuf>,
 }
 
-/// What happened since the kubelet last asked.
+/// Container exits and probe results that the kubelet has not yet collected.
 #[derive(Clone)]
 struct News {
     observations: Arc<Mutex<Vec<Observation>>>,
@@ -85,8 +83,9 @@ impl News {
 }
 
 impl ProcessRuntime {
-    /// A runtime without pods. What containers print goes to the trace; `wake` is notified whenever there is something new to observe. One
-    /// at a time, made inside the async runtime that shall run the probes.
+    /// Creates an empty runtime. Container output goes to `trace`, and `wake` is notified of each new observation.
+    ///
+    /// Only one runtime may exist at a time. Call this inside the tokio runtime that is to run the probes.
     #[must_use]
     pub fn new(
         enclosure: &Enclosure,
@@ -111,7 +110,7 @@ impl ProcessRuntime {
     }
 }
 
-/// What comes after it in the same process finds nothing of it.
+/// Removes all pods and volumes, so that a later run in this process starts clean.
 impl Drop for ProcessRuntime {
     fn drop(&mut self) {
         let mut pods = self.pods.lock();
@@ -127,7 +126,7 @@ impl ContainerRuntime for ProcessRuntime {
         let mut pods = self.pods.lock();
         pods.add(sandbox).map_err(|error| StartFailed {
             reason: "FailedCreatePodSandBox".into(),
-            message: format!("failed to make the network of pod {}: {error}", sandbox.name),
+            message: format!("failed to set up the network of pod {}: {error}", sandbox.name),
         })
     }
 
@@ -155,7 +154,7 @@ impl ContainerRuntime for ProcessRuntime {
         if let Some(folder) = pods.started(container).and_then(|it| it.files.get(mount))
             && let Err(error) = files::replace(folder, content)
         {
-            tracing::error!(%error, mount, "failed to refresh a volume of files");
+            tracing::error!(%error, mount, "failed to update a ConfigMap or Secret volume");
         }
     }
 
@@ -270,14 +269,14 @@ impl Pods {
         self.by_uid.values().find(|pod| pod.containers.contains_key(&container))
     }
 
-    /// The pod that has a name now.
+    /// Looks up a pod by namespace and name.
     pub(super) fn named(&self, namespace: &str, name: &str) -> Option<&Pod> {
         self.by_uid
             .values()
             .find(|pod| pod.sandbox.namespace == namespace && pod.sandbox.name == name)
     }
 
-    /// The folder behind a persistent volume.
+    /// Returns the host directory of a persistent volume.
     pub(super) fn volume(&self, volume: &str) -> PathBuf {
         self.disk.join("volumes").join(volume)
     }
@@ -298,12 +297,13 @@ impl Pod {
         Ok(Self { sandbox: sandbox.clone(), network, folder, containers: BTreeMap::new() })
     }
 
-    /// The processes that have not ended.
+    /// Returns the pod's running processes.
     pub(super) fn running(&self) -> impl Iterator<Item = &Process> {
         self.containers.values().map(|it| &it.process).filter(|process| process.is_running())
     }
 
-    /// Lays out a fresh root folder and says what to mount there.
+    /// Creates a container's root filesystem. Returns its spec and the host directories of its ConfigMap and Secret
+    /// volumes.
     fn prepare(
         &self,
         id: ContainerId,

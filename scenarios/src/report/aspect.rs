@@ -7,7 +7,7 @@ use chaos::invariants::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The category of a check.
+/// The score card category of a failed check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Aspect {
@@ -30,7 +30,7 @@ impl Aspect {
         }
     }
 
-    /// The aspect of the invariant with this name.
+    /// Returns the category of the named invariant. Defaults to `Data`.
     pub(crate) fn of_rule(name: &str) -> Self {
         let rules: [(&dyn Invariant, Self); 5] = [
             (&QuorumIsKept::default(), Self::Service),

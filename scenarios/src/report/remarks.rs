@@ -1,4 +1,4 @@
-//! What a run with an adapter tells besides its verdict.
+//! Findings, besides the verdict, from testing an operator through an adapter.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,27 +7,28 @@ use super::Aspect;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Remarks {
-    /// Sentences of the story that the operator does not offer.
+    /// Scenario lines that were skipped because the operator does not support them.
     pub left_out: Vec<String>,
-    /// What it does against rules of our own design.
+    /// Violations of this project's own design rules, which do not affect the score.
     pub unscored: Vec<String>,
-    /// What it needed of a world that lacks it, where it did not get there.
+    /// A feature that the simulator does not model and that may have caused the failure.
     pub not_modelled: Option<String>,
-    /// Whether nobody could be asked for the acknowledged writes at the end.
+    /// Whether reading back the acknowledged writes failed at the end of the run.
     pub unread: bool,
-    /// Longest time for which its status said more ready members than pods ran.
+    /// Longest time for which the status reported more ready members than there were running pods.
     pub overstated_ms: u64,
-    /// The aspect in which the operator failed, if that ended the run.
+    /// The category of the operator failure that ended the run, if any.
     pub stopped_by: Option<Aspect>,
 }
 
 impl Remarks {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
-        let left_out = self.left_out.iter().map(|it| format!("not offered, and left out: {it}"));
+        let left_out =
+            self.left_out.iter().map(|it| format!("skipped, not supported by this operator: {it}"));
         let unscored = self.unscored.iter().map(|it| format!("not scored: {it}"));
         let lacking =
-            self.not_modelled.iter().map(|it| format!("this may be the world's fault: {it}"));
+            self.not_modelled.iter().map(|it| format!("possibly a simulator limitation: {it}"));
         left_out.chain(unscored).chain(lacking).collect()
     }
 }

@@ -1,13 +1,13 @@
-//! Faults that have tested nothing.
+//! Faults in a scenario that tested nothing, for example because they never triggered.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// A fault that has tested nothing.
+/// A fault that tested nothing, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Untested {
-    /// As the scenario says it.
+    /// The fault's scenario line.
     pub fault: String,
     pub why: WhyUntested,
 }
@@ -20,12 +20,12 @@ pub enum WhyUntested {
     LastedNoTime,
     NothingExpected,
     HitNobody,
-    /// An action or expectation of an unscripted scenario that did not apply at its moment.
+    /// An action or expectation of an unscripted scenario did not apply in the cluster's state.
     Skipped,
 }
 
 impl Untested {
-    /// Whether it was announced only.
+    /// Whether the fault was scheduled but never triggered.
     #[must_use]
     pub fn never_came(&self) -> bool {
         matches!(self.why, WhyUntested::RunWasOver | WhyUntested::CalledOff)
@@ -35,12 +35,14 @@ impl Untested {
 impl fmt::Display for Untested {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = match self.why {
-            WhyUntested::RunWasOver => "never came, since the run was over before",
-            WhyUntested::CalledOff => "never came, since `heal everything` came first",
-            WhyUntested::LastedNoTime => "lasted no time, since `heal everything` came at once",
-            WhyUntested::HitNobody => "found nobody to hit when it was due",
-            WhyUntested::Skipped => "was skipped, for the reason in the timeline",
-            WhyUntested::NothingExpected => "nothing was expected and nobody waited after it",
+            WhyUntested::RunWasOver => "never triggered because the run ended first",
+            WhyUntested::CalledOff => "never triggered because `heal everything` cancelled it",
+            WhyUntested::LastedNoTime => {
+                "had no time to take effect because `heal everything` followed immediately"
+            }
+            WhyUntested::HitNobody => "found no target when it was due",
+            WhyUntested::Skipped => "was skipped (see the timeline for the reason)",
+            WhyUntested::NothingExpected => "was not followed by an expectation or a wait",
         };
         write!(f, "{why}: `{}`", self.fault)
     }

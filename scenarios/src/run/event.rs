@@ -1,4 +1,4 @@
-//! What a run tells while it goes.
+//! Progress events emitted during a run.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use crate::{
     scenario::{Cluster, Step},
 };
 
-/// Hears of events while a run goes, on whatever thread it goes on.
+/// Callback that receives events on the thread that executes the run.
 pub type Tell<'a> = &'a mut (dyn FnMut(Event) + Send);
 
-/// What a run tells while it goes.
+/// A progress event emitted during a run.
 #[derive(Clone, Debug)]
 pub enum Event {
     Began {
@@ -21,72 +21,72 @@ pub enum Event {
         title: String,
     },
     Happened(Moment),
-    /// The run waits, and this is still missing.
+    /// The run is waiting for an expectation. `missing` describes the unmet part.
     Waiting {
-        /// When, since the world began.
+        /// Time since the start of the run.
         at: Duration,
         missing: String,
     },
-    /// The cluster was looked at.
+    /// The runner observed the cluster.
     Looked(Box<ClusterSnapshot>),
-    /// Somebody did something, or something must never happen and did.
+    /// A user action, a fault or an invariant violation occurred.
     Marked(Mark),
-    /// A step came to its end.
+    /// A step ended.
     Ended(StepReport),
-    /// An episode of a soak begins.
+    /// A soak episode started.
     Episode(Box<Episode>),
-    /// An episode of a soak came to its end.
+    /// A soak reporting period ended.
     Turned(SoakProgress),
 }
 
-/// A moment that a picture of the run shows.
+/// A user action, fault or violation to highlight in the run's diagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// When, since the world began.
+    /// Time since the start of the run.
     pub at: Duration,
-    /// What it is about.
+    /// The kind of event.
     pub about: About,
     pub what: String,
-    /// The pod that it is about, if any.
+    /// The affected pod, if any.
     pub whom: Option<String>,
 }
 
-/// What a mark is about.
+/// The kind of event that a [`Marker`] highlights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum About {
-    /// The user did something.
+    /// A user action.
     User,
-    /// A fault began that lasts.
+    /// The start of a fault that has a duration.
     FaultBegins,
-    /// A fault is over.
+    /// The end of a fault that has a duration.
     FaultEnds,
-    /// A fault that does not last.
+    /// An instantaneous fault.
     Fault,
-    /// A rule was broken.
+    /// An invariant violation.
     Violation,
 }
 
-/// Something that happens to a cluster that lives long.
+/// One generated step of a soak run.
 #[derive(Clone, Debug)]
 pub struct Episode {
-    /// Which one, from 1.
+    /// Sequence number, starting at 1.
     pub number: u32,
-    /// The cluster as its user wants it before.
+    /// The desired cluster spec before the episode.
     pub cluster: Cluster,
     pub step: Step,
 }
 
-/// What has come of a soak so far.
+/// Statistics of a soak run so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SoakProgress {
-    /// Time on the world's clock.
+    /// Time since the start of the run, on the world's clock.
     pub at: Duration,
     pub episodes: u64,
-    /// Faults that have hit somebody.
+    /// Number of faults injected.
     pub faults: u64,
-    /// Backups that were restored on schedule, and had everything.
+    /// Number of scheduled drills (restore tests) that passed.
     pub drills: u64,
-    /// Size of the largest file that a member's database has had since the last time, in bytes.
+    /// Largest database file of any member since the previous report, in bytes.
     pub database: i64,
     pub clients: Summary,
 }

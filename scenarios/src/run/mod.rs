@@ -1,7 +1,4 @@
-//! What a run is asked, what it tells while it goes, and what comes out.
-//!
-//! Owns: the types that runner, worlds and outputs hand to each other.
-//! Always holds: they are data; nothing here runs anything.
+//! Plain data types shared by the runner, the worlds and the output formats: a run's request, events and outcome.
 
 mod event;
 mod outcome;

@@ -1,4 +1,4 @@
-//! What comes out of a run.
+//! The results of a run.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,46 +10,45 @@ use simulator::kubernetes::api::Lives;
 
 use crate::report::{Effort, Remarks, Untested, Verdict};
 
-/// What the runner found; the rest of a report is known to whoever started the run.
+/// The runner's results. The caller adds the run parameters to build a report.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     pub verdict: Verdict,
-    /// Why, when it did not pass.
+    /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
     pub traffic: Option<Summary>,
     /// The client histories in order, if the request asked for them.
     pub histories: Vec<History>,
-    /// What must never happen, and did.
+    /// The invariant violations that were detected.
     pub violations: Vec<Violation>,
-    /// What the status and the events said, when it did not pass.
+    /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
-    /// Of a run with an adapter.
+    /// Additional findings, for runs that use an adapter.
     pub remarks: Option<Remarks>,
-    /// How often which kind of fault hit in which situation.
+    /// Number of injected faults, by fault kind and cluster state.
     pub situations: BTreeMap<String, u64>,
-    /// How often each object was created and deleted; empty where nobody counts.
+    /// How often each object was created and deleted. Empty if the world does not track this.
     pub object_counts: BTreeMap<String, Lives>,
-    /// Faults that have tested nothing, where it passed.
+    /// Faults that tested nothing. Empty if the run ended early.
     pub untested: Vec<Untested>,
-    /// Time in the world.
+    /// Duration on the world's clock, which is virtual in simulation.
     pub took: Duration,
 }
 
-/// What came of a run in its world.
+/// The runner's outcome together with the world's trace and simulation cost.
 #[derive(Clone, Debug)]
 pub struct Ran {
-    /// What the runner found.
     pub outcome: Outcome,
-    /// Hash over the trace, in worlds that are deterministic.
+    /// Hash of the trace, if the world is deterministic.
     pub trace_hash: Option<u64>,
-    /// The trace, when it was asked for.
+    /// The trace lines, if the request set `keep_trace`.
     pub trace: Vec<String>,
-    /// What the simulation took; `None` in worlds that are not one.
+    /// The work done by the simulator, or `None` in real-time worlds.
     pub effort: Option<Effort>,
 }
 
 impl Ran {
-    /// What there is of a run that came to no end of its own, after so long.
+    /// Creates the result of a run that crashed after `took`.
     #[must_use]
     pub fn crashed(reason: String, took: Duration) -> Self {
         let outcome = Outcome {

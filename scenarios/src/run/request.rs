@@ -1,4 +1,4 @@
-//! What to run.
+//! The inputs of a run: scenario, seed and options.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -11,21 +11,21 @@ use crate::{
     scenario::{Cluster, Scenario, Step},
 };
 
-/// Where a scenario runs.
+/// The environment in which a scenario runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum WorldKind {
     /// Simulated Kubernetes, simulated etcd, virtual time.
     Sim,
     /// Simulated Kubernetes in real time; pods are real etcd processes.
     Process,
-    /// A real cluster: the one that the kubeconfig names.
+    /// The real Kubernetes cluster that the kubeconfig points to.
     Kube,
-    /// Simulated Kubernetes and etcd in real time, around any operator's program.
+    /// Simulated Kubernetes and etcd in real time, with any operator running as a separate process.
     Serve,
 }
 
 impl WorldKind {
-    /// The name on the command line.
+    /// Returns the value of `--world` that selects this world.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -37,12 +37,12 @@ impl WorldKind {
     }
 }
 
-/// What to run.
+/// A scenario to run, with its seed and options.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The scenario, with the version of etcd that is wanted.
+    /// The scenario, with the requested etcd version applied.
     pub scenario: Scenario,
-    /// The root of all randomness.
+    /// The seed from which all randomness is derived.
     pub seed: u64,
     /// Whether to keep the trace.
     pub keep_trace: bool,
@@ -50,18 +50,19 @@ pub struct Request {
     pub keep_histories: bool,
     /// Limits the linearizability search. A run that exhausts it is undecided.
     pub check_budget: Budget,
-    /// The bug that the operator is to have, if any.
+    /// The planted bug to apply to the operator, if any.
     pub planted: Option<&'static Plant>,
-    /// What follows the scenario's last step on its cluster, if anything.
+    /// A soak run that continues on the same cluster after the scenario's last step.
     pub soak: Option<Soak>,
-    /// How the operator is spoken to, where it is taken as anybody's.
+    /// The adapter through which to drive the operator, if it is tested as a third-party operator.
     pub adapter: Option<Arc<Adapter>>,
-    /// Whether the run ends soon after a rule was broken. What follows is the slowest part of it, and changes no verdict.
+    /// Whether to stop shortly after the first invariant violation. The remainder is slow and cannot change the
+    /// verdict.
     pub ends_when_broken: bool,
 }
 
 impl Request {
-    /// A run of the scenario with nothing besides.
+    /// Creates a request with default options.
     #[must_use]
     pub fn new(scenario: Scenario, seed: u64) -> Self {
         Self {
@@ -78,23 +79,23 @@ impl Request {
     }
 }
 
-/// How long a cluster lives on after the scenario's last step, and what happens to it.
+/// Settings of a soak run, which keeps exercising the cluster after the scenario's last step.
 #[derive(Clone, Debug)]
 pub struct Soak {
-    /// Time on the world's clock.
+    /// Total duration, on the world's clock.
     pub lasting: Duration,
-    /// Time from the beginning of one episode to that of the next, at least.
+    /// Minimum interval between the starts of two episodes.
     pub episode: Duration,
-    /// Time in which clients do what the scenario has them do in a second.
+    /// The period that replaces one second in the scenario's traffic rates.
     pub per: Duration,
-    /// Time between two reports.
+    /// Interval between progress reports.
     pub report_every: Duration,
-    /// What happens.
+    /// The generator of the episodes.
     pub episodes: Arc<dyn Episodes>,
 }
 
-/// Tells what happens to a cluster, episode after episode.
+/// Generates the episodes of a soak run.
 pub trait Episodes: fmt::Debug + Send + Sync {
-    /// The episodes of a cluster that is as this heading has it, each a step; they do not end.
+    /// Returns an endless sequence of episodes for `cluster`, each as one step.
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send>;
 }

@@ -1,8 +1,5 @@
-//! A look at a cluster in short: enough to draw it.
-//!
-//! Owns: who is what at one moment, how far quorum is from being lost, and what the operator wrote
-//! since the snapshot before.
-//! Always holds: it says no more than what was seen; who did not answer has no role in etcd.
+//! A compact summary of one cluster observation, used to draw a run: pod roles, quorum margin and the operator's recent
+//! writes.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,46 +10,46 @@ use crate::{
     world::Calls,
 };
 
-/// A look at a cluster in short.
+/// A compact summary of one cluster observation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSnapshot {
-    /// When, since the world began.
+    /// Time since the start of the run.
     pub at: Duration,
     /// The role of each pod, by name.
     pub pods: BTreeMap<String, Role>,
-    /// Voters that answer above those that a majority needs; none when nobody tells the membership.
+    /// Responsive voters minus the quorum size, or `None` if the membership is unknown.
     pub margin: Option<i64>,
     pub wanted: u32,
-    /// Ready members, says the status.
+    /// Number of ready members according to the status.
     pub ready: u32,
-    /// What the status says.
+    /// The EtcdCluster's status conditions.
     pub conditions: Vec<Condition>,
-    /// What the operator wrote since the snapshot before, by call.
+    /// Number of operator writes since the previous snapshot, by call name.
     pub writes: BTreeMap<String, u64>,
-    /// The operator's plans since the snapshot before; empty if it runs on another thread.
+    /// The operator's plans since the previous snapshot. Empty if the operator runs on another thread.
     pub plans: Plans,
-    /// The operator's calls since the snapshot before that can cost data, such as `DELETE pods demo-1`.
+    /// The operator's calls since the previous snapshot that can destroy data, such as `DELETE pods demo-1`.
     pub destructive_calls: Vec<String>,
 }
 
-/// What a pod is for the cluster.
+/// The Raft role or health of a member pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     Leader,
-    /// It votes and follows.
+    /// A voting follower.
     Voter,
     Learner,
-    /// It runs and knows of no leader.
+    /// The member responds but has no leader.
     Leaderless,
-    /// It runs and does not answer.
+    /// The pod is running but its member does not respond.
     Silent,
-    /// It is there and does not run.
+    /// The pod exists but is not running.
     Down,
 }
 
 impl ClusterSnapshot {
-    /// The look in short; `made` is what the operator has called since the snapshot before.
-    /// Takes the plans that the operator has logged on this thread.
+    /// Summarises `look`, given the operator's calls since the previous snapshot. Drains the plans logged on this
+    /// thread.
     #[must_use]
     pub fn of(look: &Observation, made: Option<&Calls>) -> Self {
         let resource = look.resource.as_ref();
@@ -74,7 +71,7 @@ impl ClusterSnapshot {
         }
     }
 
-    /// Whether nothing is different but the time and the plans.
+    /// Whether two snapshots are equal, ignoring the time and the plans.
     #[must_use]
     pub fn shows_the_same(&self, other: &Self) -> bool {
         *self == Self { at: self.at, plans: self.plans.clone(), ..other.clone() }

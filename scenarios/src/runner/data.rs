@@ -1,7 +1,6 @@
-//! Whether data is in the store, and comes back.
+//! Checks expectations about data: backups, restores, point-in-time recovery and consistency between members.
 //!
-//! Owns: expectations of backups, of moments that the user has noted, and that members agree.
-//! Always holds: what comes back after a restore is compared before any client writes again.
+//! Invariants: restored data is compared before clients write again.
 
 use std::cell::Cell;
 
@@ -11,7 +10,7 @@ use crate::{
     user::User,
 };
 
-/// Time in which all members have to tell their hash: a compaction reaches one after the other.
+/// Time allowed for all members to report comparable hashes. A compaction reaches members at different times.
 const COMPARED_WITHIN_MS: u64 = 30_000;
 
 impl Run<'_> {
@@ -51,7 +50,7 @@ impl Run<'_> {
                 holds(expectation, missing.await?)
             }
             Expectation::SameData => self.same_data(expectation).await,
-            // Others are about members, or about what Kubernetes has.
+            // `dispatch_expectation` handles all other expectations.
             _ => Ok(()),
         }
     }
@@ -68,7 +67,7 @@ impl Run<'_> {
     }
 }
 
-/// Data that is not as it has to be is a matter of safety.
+/// Returns a safety failure if `wrong` describes a problem.
 pub(super) fn holds(expectation: &Expectation, wrong: Option<String>) -> Result<(), Stopped> {
     wrong.map_or(Ok(()), |what| {
         let reason = format!("`{expectation}` does not hold: {what}");

@@ -1,9 +1,7 @@
-//! One cluster that lives long.
+//! Soak runs: generated episodes on one long-lived cluster, each followed by an idle period.
 //!
-//! Owns: episode after episode on the same cluster, and the calm after each.
-//! Always holds: what is kept does not grow with time: each hour has a history of its own, which is
-//! judged and forgotten, in etcd too.
-//! Deliberately does not know: what happens in an episode, and how long an hour takes in its world.
+//! Invariants: memory use does not grow over time. The client history is checked and discarded at least hourly, and its
+//! keys are deleted from etcd.
 
 use std::time::Duration;
 
@@ -14,17 +12,17 @@ use crate::{
     scenario::{Cluster, version},
 };
 
-/// Between two looks at a cluster with which nothing is wrong, and nothing is to happen.
+/// Interval between observations during an idle period.
 const CALM_LOOK: Duration = Duration::from_secs(10);
 
-/// Before something happens again, a world has been roused for at least this long.
+/// Minimum time for which the world is out of idle mode before the next episode.
 const ROUSED: Duration = Duration::from_secs(10);
 
-/// How much of a calm time is judged at once.
+/// Maximum idle time that one client history covers.
 const PAGE: Duration = Duration::from_secs(3600);
 
 impl Run<'_> {
-    /// The scenario's steps first, then episodes until time is up.
+    /// Runs the scenario's steps, then episodes until the soak duration has elapsed.
     pub(super) async fn soak(&mut self, soak: &Soak) -> Result<(), Stopped> {
         self.all().await?;
         let mut episodes = soak.episodes.of(&self.scenario.cluster);
@@ -50,11 +48,11 @@ impl Run<'_> {
                 }
             }
         }
-        // The last report has everything.
+        // Emit a final report that covers the whole run.
         self.turn_the_page(played).await
     }
 
-    /// The cluster with the size and version that its user wants by now.
+    /// Returns the scenario's cluster with the currently desired size and version.
     fn as_wanted(&self) -> Cluster {
         let cluster = self.scenario.cluster.clone();
         let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
@@ -67,7 +65,7 @@ impl Run<'_> {
     async fn calm_until(&mut self, end: Duration) -> Result<(), Stopped> {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
-            // The next look comes only after this one.
+            // Idle mode can only be left at the next observation, so allow for that interval.
             let rests = left > ROUSED + CALM_LOOK && self.faults.next().is_none();
             self.user.rest(rests);
             self.pass_up_to(left, CALM_LOOK).await?;
@@ -76,7 +74,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Judges the history up to now, and begins another one.
+    /// Checks the current client history, deletes its keys, starts a new one and reports progress.
     async fn turn_the_page(&mut self, episodes: u32) -> Result<(), Stopped> {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
@@ -84,10 +82,10 @@ impl Run<'_> {
         }
         self.ended_histories.require_decided()?;
         if let Err(why) = self.user.forget(self.histories).await {
-            self.note(format!("not deleted: {why}"));
+            self.note(format!("failed to delete the previous history's keys: {why}"));
         }
         if let Err(why) = self.user.compact().await {
-            self.note(format!("not compacted: {why}"));
+            self.note(format!("failed to compact etcd: {why}"));
         }
         self.start_traffic_anew();
         let progress = SoakProgress {

@@ -1,7 +1,5 @@
-//! Waits for what is expected, or checks it.
-//!
-//! Owns: what each expectation means in looks, and how long is waited.
-//! Always holds: an expectation that fails says what was still missing, or what changed.
+//! Checks scenario expectations, polling until they are met or time out. A failure names what was missing or what
+//! changed.
 
 use std::time::Duration;
 
@@ -16,30 +14,28 @@ use crate::{
     world::WorldFailed,
 };
 
-/// Time in which an operator may still write down what has just come true, and delete what is not
-/// needed any more.
+/// Time the operator has to update the status and delete unneeded objects before it must be idle.
 const TIDIES_UP: Duration = Duration::from_secs(10);
 
-/// Time after the end of a fault in which an operator may still learn of things one by one, and
-/// write down each: its watches come back when they are tried again.
+/// Time after a fault ends in which the operator's watches may still reconnect and cause status writes.
 const SEES_AGAIN: Duration = Duration::from_secs(15);
 
-/// Time after the end of a fault in which a leader that heard nobody during it may still step down
-/// and be elected anew: etcd counts answers once per election timeout, 1 s by default.
+/// Time after a fault ends in which a leader that was isolated may still step down and cause an election. etcd checks
+/// its quorum once per election timeout (1 s by default).
 const ELECTS_ANEW: Duration = Duration::from_secs(5);
 
-/// Time after the end of a member's trouble in which a status may still leave it out: an operator
-/// that asked it just before the end waits for its answer, and tells what came of that.
+/// Time after a member fault ends in which the status may still show the member as not ready, because a health check
+/// was already in flight.
 const LAST_LOOK: Duration = Duration::from_secs(3);
 
-/// Between two looks at a cluster in which nothing is to change. What flickers in between is counted
-/// all the same: as a restart of a pod, or as a write of the operator.
+/// Interval between observations of a cluster that must stay stable. Shorter changes still show up as pod restarts or
+/// operator writes.
 const STEADY_LOOK: Duration = Duration::from_secs(1);
 
-/// An operator at rest is watched for this long at least.
+/// Minimum time for which the operator's idle API traffic is measured after a fault.
 const AT_REST: Duration = Duration::from_secs(5);
 
-/// Time that clients who could reach nobody have for their first write, once nothing is wrong.
+/// Time that clients have to get a first write acknowledged before the read-back check fails.
 const FIRST_WRITE: Duration = Duration::from_secs(10);
 
 impl Run<'_> {
@@ -107,8 +103,10 @@ impl Run<'_> {
         let before = self.last.as_ref().and_then(last_drill);
         let another = |look: &Observation| match last_drill(look) {
             Some(now) if Some(&now) != before.as_ref() => Ok(()),
-            Some(last) => Err(format!("none has passed since that of {last}, and {}", said(look))),
-            None => Err(format!("none has ended yet or the last has failed, and {}", said(look))),
+            Some(last) => Err(format!("no drill has passed since {last}; {}", said(look))),
+            None => {
+                Err(format!("no drill has finished yet, or the last one failed; {}", said(look)))
+            }
         };
         self.wait_for(expectation, within.duration(), another).await
     }
@@ -122,8 +120,10 @@ impl Run<'_> {
         let deadline = self.user.elapsed() + within;
         loop {
             self.look().await?;
-            let seen =
-                self.last.as_ref().map_or(Err("nothing was seen".to_owned()), &mut come_true);
+            let seen = self
+                .last
+                .as_ref()
+                .map_or(Err("the cluster has not been observed yet".to_owned()), &mut come_true);
             let Err(missing) = seen else { return Ok(()) };
             self.wait(expectation, deadline, missing).await?;
         }
@@ -147,7 +147,7 @@ impl Run<'_> {
         }
     }
 
-    /// Waits until the world lacks nothing any more.
+    /// Polls `lacks` until it reports nothing missing, or fails after `within`.
     pub(super) async fn until_nothing_lacks(
         &mut self,
         expectation: &Expectation,
@@ -165,7 +165,7 @@ impl Run<'_> {
         }
     }
 
-    /// Lets a little time pass; fails when it is up.
+    /// Waits for one poll interval, or fails with `missing` if the deadline has passed.
     async fn wait(
         &mut self,
         expectation: &Expectation,
@@ -180,9 +180,8 @@ impl Run<'_> {
         self.pass(deadline - at).await
     }
 
-    /// Waits for what the last fault still brings about after its end. As long as the members agree
-    /// nothing is brought about, and no excuse for a status that says otherwise, but for one that
-    /// tells how the operator's last look during the fault ended.
+    /// Waits out a possible election after the last fault. While the members agree, the status must too, unless it
+    /// reflects a health check that began during the fault.
     async fn aftermath(&mut self, expectation: &Expectation, count: u32) -> Result<(), Stopped> {
         let Some(over) = self.faults.over_since() else {
             return Ok(());
@@ -205,8 +204,8 @@ impl Run<'_> {
         self.wait_for(expectation, ELECTS_ANEW, settled).await
     }
 
-    /// Settled in every look, with the same pods and members from the first to the last, and an
-    /// operator at rest.
+    /// Checks that the cluster stays settled with the same pods and members for `lasting`, and that the operator is
+    /// idle.
     async fn stays(
         &mut self,
         expectation: &Expectation,
@@ -226,16 +225,16 @@ impl Run<'_> {
             look.settled_at(count).map_err(|missing| changed(expectation, &missing))?;
             let before = first.get_or_insert_with(|| look.clone());
             if identity(before) != identity(look) {
-                return Err(changed(expectation, "pods or members are others than before"));
+                return Err(changed(expectation, "a pod or member was replaced or restarted"));
             }
             let at = self.user.elapsed();
-            // One that makes backups on schedule is never done.
+            // An operator with scheduled backups is never idle.
             let schedules = look.resource.as_ref().is_some_and(|it| it.backs_up());
             if calls.is_none() && at >= rests && !schedules {
                 calls = self.user.world.calls().map(|calls| (at, calls));
             }
             if at >= end {
-                // Where nobody counts calls, nothing is claimed of them.
+                // Skip the idle check if calls were not counted.
                 let Some((now, (since, before))) = self.user.world.calls().zip(calls) else {
                     return Ok(());
                 };
@@ -247,7 +246,10 @@ impl Run<'_> {
                 }
                 return rest.map_err(|what| changed(expectation, &what));
             }
-            (self.tell)(Event::Waiting { at, missing: "nothing; it has to last".to_owned() });
+            (self.tell)(Event::Waiting {
+                at,
+                missing: "nothing; checking that the cluster stays stable".to_owned(),
+            });
             self.pass_up_to(end - at, STEADY_LOOK).await?;
         }
     }
@@ -271,7 +273,7 @@ impl Run<'_> {
             if too_much.is_empty() {
                 return Ok(());
             }
-            let missing = format!("still there: {}", too_much.join(", "));
+            let missing = format!("objects remain: {}", too_much.join(", "));
             self.wait(expectation, deadline, missing).await?;
         }
     }
@@ -317,11 +319,13 @@ impl Run<'_> {
     }
 }
 
-/// What was said before the last edit says nothing of whether the cluster is as that asks for.
+/// Fails unless the status's `observedGeneration` matches the current spec.
 fn is_current(look: &Observation) -> Result<(), String> {
     let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
     let is_current = resource.observed_generation == Some(resource.generation);
-    is_current.then_some(()).ok_or_else(|| "the status is about an earlier spec".to_owned())
+    is_current
+        .then_some(())
+        .ok_or_else(|| "the status does not reflect the latest spec yet".to_owned())
 }
 
 fn says(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
@@ -329,7 +333,7 @@ fn says(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
     match resource.condition(kind) {
         Some(said) if said == holds => Ok(()),
         Some(said) => Err(format!("the status says {kind}={said}")),
-        None => Err(format!("the status does not say whether it is {kind}")),
+        None => Err(format!("the status has no True or False value for condition {kind}")),
     }
 }
 
@@ -342,7 +346,7 @@ fn names(look: &Observation, text: &str) -> Result<(), String> {
     Err(said(look))
 }
 
-/// When the last drill ended, if it has passed.
+/// Returns the completion time of the last drill, if it passed.
 pub(super) fn last_drill(look: &Observation) -> Option<String> {
     look.resource.as_ref()?.drilled.clone()
 }
@@ -353,7 +357,7 @@ fn said(look: &Observation) -> String {
     format!("the status says: {}", said.join("; "))
 }
 
-/// What must not change while nothing is asked for.
+/// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
 fn identity(look: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     let pods = look.pods.iter();
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()

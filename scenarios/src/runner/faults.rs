@@ -1,9 +1,8 @@
-//! Faults while a scenario runs: who is hit, and what is told of it.
+//! Injects and heals faults according to the schedule, and chooses their targets. [`crate::faults`] implements the
+//! injection.
 //!
-//! Owns: beginning and ending in the world what the schedule says.
-//! Always holds: an announced fault that finds nobody to hit is told and comes to nothing; one that
-//! a file asks for at once has to hit somebody.
-//! Deliberately does not know: when faults are due, and how a world injects any (see [`crate::faults`]).
+//! A scheduled fault without a target is reported and skipped. An immediate fault whose named target is missing fails
+//! the run.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,14 +24,14 @@ use crate::{
     world::{World, WorldFailed},
 };
 
-/// Time between two questions to an API server that is away.
+/// Interval between retries while the API server is unavailable.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 impl Run<'_> {
-    /// Does what a scheduled fault says: now, or later.
+    /// Injects the fault now, or schedules it according to its trigger.
     pub(super) async fn strike(&mut self, scheduled: ScheduledFault) -> Result<(), Stopped> {
         if scheduled.trigger == Trigger::Now {
-            // Nobody may have been seen yet, or not since something was done.
+            // Choose targets from a fresh observation.
             self.look().await?;
             return self.begin(scheduled.fault, !self.scenario.unscripted).await;
         }
@@ -40,7 +39,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Ends every fault, also those that have not come yet.
+    /// Ends all active faults and cancels the scheduled ones.
     pub(super) async fn heal(&mut self) -> Result<(), Stopped> {
         self.faults.cancel(self.user.elapsed());
         loop {
@@ -52,12 +51,13 @@ impl Run<'_> {
         }
     }
 
-    /// Lets time pass, to the next thing that is due or the next look, and not beyond `limit`.
+    /// Sleeps until the next observation or fault event, for at most `limit`, then starts and ends the faults that are
+    /// due.
     pub(super) async fn pass(&mut self, limit: Duration) -> Result<(), Stopped> {
         self.pass_up_to(limit, LOOK_EVERY).await
     }
 
-    /// The same, with another time between two looks.
+    /// Like `advance_time`, with `look_every` as the observation interval.
     pub(super) async fn pass_up_to(
         &mut self,
         limit: Duration,
@@ -72,7 +72,7 @@ impl Run<'_> {
         self.due().await
     }
 
-    /// Ends and begins what is due.
+    /// Heals expired faults and injects those that are due.
     async fn due(&mut self) -> Result<(), Stopped> {
         self.end_what_is_over().await?;
         self.follow_links().await?;
@@ -83,11 +83,11 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// An operator must not get rid of a broken switch by making a pod anew.
+    /// Moves link faults to recreated pods, so that the operator cannot escape a broken link by replacing a pod.
     async fn follow_links(&mut self) -> Result<(), Stopped> {
         let Some(look) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.follow(look) {
-            self.note(format!("fault: `{fault}` goes on with the new pod ({now})"));
+            self.note(format!("fault: `{fault}` continues on the new pod ({now})"));
             self.user.heal(&fault, Some(&before)).await?;
             self.user.inject(&self.scenario.cluster, fault, Some(&now)).await?;
         }
@@ -101,8 +101,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Asks the world again while Kubernetes does not answer, as far as the world's patience goes.
-    /// Meanwhile faults come to their end, for one of them may be why.
+    /// Retries `ask` on Kubernetes errors until the world's retry timeout. Keeps healing expired faults, because one of
+    /// them may be the cause.
     pub(super) async fn patiently<T>(
         &mut self,
         ask: impl AsyncFn(&User, &Cluster) -> Result<T, WorldFailed>,
@@ -164,13 +164,13 @@ impl Run<'_> {
         let cluster = &self.scenario.cluster;
         match self.user.inject(cluster, fault, victim.as_ref()).await {
             Err(WorldFailed::CannotDo { what, .. }) if self.leaves_out_what_cannot_be_done => {
-                self.note(format!("left out, this world cannot do it: {what}"));
+                self.note(format!("skipped, not supported in this world: {what}"));
                 return Ok(());
             }
             Err(failed @ WorldFailed::Kubernetes { .. })
                 if !must && !self.user.world.patience().is_zero() =>
             {
-                self.note(format!("came to nothing: {failed}"));
+                self.note(format!("fault not injected: {failed}"));
                 return Ok(());
             }
             Err(failed @ (WorldFailed::Kubernetes { .. } | WorldFailed::Etcd(_)))
@@ -188,7 +188,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The members that the fault hits, as they were seen last.
+    /// Chooses the members that the fault targets, from the last observation.
     async fn victims(&mut self, fault: &Fault, target: Target) -> Result<Vec<Victim>, Stopped> {
         let zones = match target {
             Target::Zone => self.patiently(async |user, _| zones(user.world.kube()).await).await?,
@@ -207,14 +207,14 @@ impl Run<'_> {
         };
         victims.retain(can_hit);
         if fault.row().place == Place::Node {
-            // A machine is hit once, however many of them it has.
+            // Inject a node fault once per node, even if it runs several targets.
             let mut nodes = BTreeSet::new();
             victims.retain(|it| !it.node.is_empty() && nodes.insert(it.node.clone()));
         }
         Ok(victims)
     }
 
-    /// Notes what a fault meets, and that it was there.
+    /// Counts the fault by kind and cluster state, and emits its marker.
     fn count(&mut self, fault: &Fault, victim: Option<&Victim>) {
         let circumstance = Circumstance::of(self.last.as_ref());
         let met = format!("{} {}", fault.kind(), circumstance.words());
@@ -244,8 +244,8 @@ impl Run<'_> {
         }
         let pods = self.last.iter().flat_map(|look| look.all_pods());
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
-        let there = if pods.is_empty() { "nobody".to_owned() } else { pods.join(", ") };
-        let reason = format!("`{fault}` found nobody to hit: there is {there}");
+        let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
+        let reason = format!("`{fault}` found no target; existing pods: {there}");
         self.note(format!("fault: {reason}"));
         if must && !fault.chooses_its_victim() {
             let verdict = Verdict::Crash;
@@ -259,7 +259,7 @@ impl Run<'_> {
         let (fault, victim) = (&lasting.fault, lasting.victim.as_ref());
         let now = self.user.elapsed();
         match self.user.heal(fault, victim).await {
-            // To be tried again: another fault may keep Kubernetes from answering.
+            // Retry later: another fault may be blocking the API server.
             Err(WorldFailed::Kubernetes { .. })
                 if now < lasting.until + self.user.world.patience() =>
             {
@@ -267,7 +267,7 @@ impl Run<'_> {
             }
             healed => {
                 healed?;
-                self.note(format!("fault over: {fault}"));
+                self.note(format!("fault ended: {fault}"));
                 self.faults.ended(victim, self.user.elapsed());
                 let whom = victim.map(|victim| victim.pod.clone());
                 self.mark(About::FaultEnds, fault.to_string(), whom);
@@ -277,8 +277,8 @@ impl Run<'_> {
     }
 }
 
-/// Whether the fault can hit this member. A fault that may choose passes over members on which it
-/// would have no effect.
+/// Whether the fault can target this member. A fault that chooses its own target skips members on which it would have
+/// no effect.
 fn can_hit(fault: &Fault, world: &dyn World, look: &Observation, victim: &Victim) -> bool {
     let row = fault.row();
     let has_effect = if row.place == Place::Node || row.destroys_data {

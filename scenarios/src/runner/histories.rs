@@ -12,11 +12,11 @@ use crate::{
     scenario::{Expectation, Instruction, actions::data::NOTE_MOMENT},
 };
 
-/// The histories of a run that have ended.
+/// Settings and results of the checks on a run's completed client histories.
 pub(super) struct Histories {
     /// How clients may remove shared keys in this run.
     pub(super) removals: Removals,
-    /// The histories themselves, if the request asks for them.
+    /// The completed histories, if the request set `keep_histories`.
     pub(super) kept: Option<Vec<History>>,
     budget: Budget,
     /// The first check that reached no decision.
@@ -41,9 +41,9 @@ impl Histories {
     }
 }
 
-/// The comparison with a noted moment takes a missing key for lost data. A restore lets leases
-/// that have been revoked since expire soon, so runs that may note a moment use no leases. Runs
-/// that compare after clients have written again also use no deletes.
+/// Returns how clients may remove keys. The point-in-time restore check treats a missing key as data loss, and restored
+/// leases may expire soon, so runs that may record a restore target use no leases. Runs that compare after further
+/// writes use no deletes either.
 fn removals(request: &Request) -> Removals {
     let scenario = &request.scenario;
     let has =
@@ -88,8 +88,8 @@ impl Run<'_> {
         }
     }
 
-    /// The numbers of all histories. Without an acknowledged write the whole run is one stall,
-    /// even if the clients never started.
+    /// Returns the combined statistics of all histories. If no write was acknowledged, the whole run counts as one
+    /// stall.
     pub(super) fn traffic_summary(&self) -> Option<Summary> {
         let mut summary = self.summary;
         if summary.acknowledged == 0 {

@@ -1,9 +1,6 @@
-//! Takes a scenario through a world.
+//! Executes a scenario in any world: performs its actions and polls the cluster until each expectation is met.
 //!
-//! Owns: the order of things: act, look until it is as expected, judge every look.
-//! Always holds: whatever a step waits for, every look is judged by every invariant; a run ends
-//! with a verdict.
-//! Deliberately does not know: which world it is, and how its report is shown.
+//! Invariants: every observation is checked against every invariant, and every run ends with a verdict.
 
 mod data;
 mod episodes;
@@ -41,20 +38,20 @@ use crate::{
     world::{Calls, WorldFailed},
 };
 
-/// Time between two looks.
+/// Interval between observations of the cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// Why a run stopped early.
+/// A failure that ends a run early.
 #[derive(Debug)]
 struct Stopped {
     verdict: Verdict,
     reason: String,
-    /// The aspect in which the operator has failed. `None` if the world or the scenario is the cause.
+    /// The category of the operator's failure, or `None` if the world or the scenario is the cause.
     aspect: Option<Aspect>,
 }
 
 impl Stopped {
-    /// Without an aspect. `Run::judge` sets the aspect of a failed expectation.
+    /// Creates a failure without a category. `ScenarioRun::check_expectation` sets one for failed expectations.
     fn new(verdict: Verdict, reason: String) -> Self {
         Self { verdict, reason, aspect: None }
     }
@@ -67,12 +64,12 @@ impl From<WorldFailed> for Stopped {
     }
 }
 
-/// Runs the scenario; `tell` hears of everything at once.
+/// Runs the scenario, passing each event to `tell` as it happens.
 pub async fn run(user: &User, scenario: &Scenario, tell: &mut dyn FnMut(Event)) -> Outcome {
     run_on(user, scenario, None, tell).await
 }
 
-/// Runs the scenario, and then what a soak makes of its cluster, if there is one.
+/// Runs the scenario, followed by the soak run if one is given.
 pub async fn run_on(
     user: &User,
     scenario: &Scenario,
@@ -83,7 +80,7 @@ pub async fn run_on(
     run_as(user, &request, tell).await
 }
 
-/// Runs what is requested, in the world that the user has.
+/// Runs `request` in the world of `user`.
 pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event)) -> Outcome {
     let (scenario, soak) = (&request.scenario, request.soak.as_ref());
     let mut run = Run {
@@ -136,8 +133,7 @@ pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event))
     run.conclude(ended).await
 }
 
-/// Time that a run may take on the world's clock: all that its file gives to anything, and plenty
-/// for what a world does in between.
+/// Returns the timeout for a whole run, on the world's clock: twice the scenario's waits and timeouts, plus a margin.
 fn longest(scenario: &Scenario) -> Duration {
     const PLENTY: Duration = Duration::from_secs(30 * 60);
     let told = scenario.steps.iter().flat_map(|step| &step.instructions);
@@ -151,10 +147,7 @@ fn longest(scenario: &Scenario) -> Duration {
 
 fn stuck(after: Duration) -> Stopped {
     let minutes = after.as_secs() / 60;
-    Stopped::new(
-        Verdict::Crash,
-        format!("the run was stuck: it had not ended after {minutes} minutes"),
-    )
+    Stopped::new(Verdict::Crash, format!("the run was stuck: it timed out after {minutes} minutes"))
 }
 
 struct Run<'a> {
@@ -163,9 +156,9 @@ struct Run<'a> {
     tell: &'a mut dyn FnMut(Event),
     watch: Watch,
     traffic: Option<Traffic>,
-    /// A client that stays while one set of data takes the place of another.
+    /// A watch client that stays connected across restores.
     watcher: Option<Watcher>,
-    /// The manifest that is in git names a backup to begin with.
+    /// Whether the user's last manifest bootstraps the cluster from a backup.
     in_git_with_a_backup: bool,
     /// Violations found in the histories of clients that have stopped.
     settled_history: Vec<Violation>,
@@ -173,38 +166,38 @@ struct Run<'a> {
     summary: Summary,
     last: Option<Observation>,
     second_clusters: second_cluster::SecondClusters,
-    /// When the user deleted the cluster last.
+    /// When the user last deleted the cluster.
     deleted: Option<Duration>,
-    /// When a fault destroyed data last.
+    /// When a fault last destroyed data.
     destroyed: Option<Duration>,
-    /// When the user has asked for another size last, and which it was before.
+    /// When the user last changed the size, and the previous size.
     resized: Option<(Duration, u32)>,
     timeline: Vec<Moment>,
     faults: FaultSchedule,
-    /// Faults that have tested nothing.
+    /// Faults found so far that tested nothing.
     untested: Vec<Untested>,
-    /// Faults after which nothing was expected yet, and nobody has waited.
+    /// Injected faults that no expectation or wait has followed yet.
     unjudged: Vec<String>,
-    /// What the cluster said when a rule was broken first.
+    /// The status summary at the time of the first invariant violation.
     said_then: Option<Vec<String>>,
     step_began: Duration,
-    /// How often the clients have begun anew, with a history of its own.
+    /// Number of times the clients have restarted with a new history.
     histories: u32,
-    /// Drills of backups that have passed.
+    /// Number of drills (restore tests) that passed.
     drills: u64,
-    /// Size of the largest file that a member's database has had since the last report of a soak.
+    /// Largest database file of any member since the last soak report, in bytes.
     largest_database: i64,
-    /// The highest revision that clients of this cluster's data were told.
+    /// The highest revision that clients have seen for this cluster's data.
     told: i64,
     noted: remarks::Noted,
-    /// Those of them that took the place of what a cluster had.
+    /// Number of in-place restores requested.
     went_back: u32,
     situations: BTreeMap<String, u64>,
-    /// What the operator had called by the last look.
+    /// The operator's call counts at the last observation.
     called: Calls,
-    /// Time in which clients do what the scenario has them do in a second.
+    /// The period that replaces one second in the scenario's traffic rates.
     per: Duration,
-    /// Made-up faults need not be possible in every world; those of a file do.
+    /// Whether to skip faults that the world does not support. True for the generated faults of a soak run.
     leaves_out_what_cannot_be_done: bool,
     ends_when_broken: bool,
     /// Unused unless the scenario is unscripted.
@@ -226,7 +219,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// One step with its report.
+    /// Runs one step and emits its report.
     async fn one(&mut self, index: usize, step: &Step) -> Result<(), Stopped> {
         (self.tell)(Event::Began { index, title: step.title.clone() });
         let (began, calls) = (self.user.elapsed(), self.user.world.calls());
@@ -276,7 +269,7 @@ impl Run<'_> {
         }
     }
 
-    /// Has the user do something, and clients go along with what it makes of the data.
+    /// Performs a user action, and stops or restarts client traffic according to its effect on the data.
     async fn have_done(&mut self, deed: &Deed) -> Result<(), Stopped> {
         self.note(format!("user: {deed}"));
         self.mark(About::User, deed.to_string(), None);
@@ -297,7 +290,7 @@ impl Run<'_> {
         self.patiently(async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
         match deed.row.data {
             Data::Moves => self.note_resize(),
-            // It may go on with what its volumes have.
+            // The new cluster may start with data from a backup or from retained volumes.
             Data::BeginsAgain if self.in_git_with_a_backup || self.keeps_volumes() => {
                 self.start_traffic_anew();
             }
@@ -325,7 +318,7 @@ impl Run<'_> {
         self.scenario.cluster.volumes == Volumes::Kept
     }
 
-    /// Somebody watches who stays, if other data is ever to take the place of what there is.
+    /// Starts the watch client if the scenario has traffic and includes a restore.
     fn start_watcher(&mut self) {
         let told = self.scenario.steps.iter().flat_map(|step| &step.instructions);
         let mut deeds = told.filter_map(|instruction| match instruction {
@@ -337,7 +330,7 @@ impl Run<'_> {
         self.watcher = watches.then(|| self.user.start_watcher());
     }
 
-    /// Starts clients with a history of their own, if the scenario has any.
+    /// Starts the clients with history number `history`, if the scenario has traffic.
     fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|traffic| {
             self.user.start_traffic(Rates {
@@ -354,13 +347,13 @@ impl Run<'_> {
         }
     }
 
-    /// Clients that expect nothing of what was written before.
+    /// Starts the clients with a new history, which assumes nothing about earlier writes.
     fn start_traffic_anew(&mut self) {
         self.histories += 1;
         self.start_traffic(self.histories);
     }
 
-    /// Looks once, and judges what is seen.
+    /// Observes the cluster once, updates the timeline and checks all invariants.
     async fn look(&mut self) -> Result<(), Stopped> {
         if let Some(reason) = self.user.world.crashed() {
             self.operator_has_ended(reason)?;
@@ -423,7 +416,7 @@ impl Run<'_> {
         (self.tell)(Event::Happened(moment));
     }
 
-    /// Ends the clients' history: what comes after a deletion is another store.
+    /// Stops the clients and checks their history.
     async fn stop_traffic(&mut self) {
         let Some(mut traffic) = self.traffic.take() else {
             return;
@@ -435,7 +428,7 @@ impl Run<'_> {
         self.summary = self.summary.and(history.summary(self.user.elapsed()));
     }
 
-    /// A copy, so that clients can go on while it is judged.
+    /// Returns a copy of the current history, so that clients can continue while it is checked.
     fn history(&self) -> History {
         self.traffic.as_ref().map(|traffic| traffic.history().clone()).unwrap_or_default()
     }
@@ -451,12 +444,12 @@ impl Run<'_> {
     async fn conclude(mut self, ended: Result<(), Stopped>) -> Outcome {
         let untested = match &ended {
             Ok(()) => self.untested(),
-            // What ended the run is told.
+            // Report only the failure that ended the run.
             Err(_) => Vec::new(),
         };
-        // A real world goes on when the run is over.
+        // A real cluster outlives the run, so remove all faults.
         if let Err(stopped) = self.heal().await {
-            self.note(format!("not healed: {}", stopped.reason));
+            self.note(format!("failed to heal faults: {}", stopped.reason));
         }
         if ended.is_err() {
             self.read_back_all_the_same().await;

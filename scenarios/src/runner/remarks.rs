@@ -1,6 +1,5 @@
-//! What is told of anybody's operator and not held against it.
-//!
-//! Always holds: without an adapter nothing is excused.
+//! Collects findings about a third-party operator that are reported but do not fail the run. Without an adapter,
+//! nothing is excused.
 
 use std::collections::BTreeSet;
 
@@ -10,23 +9,25 @@ use simulator::kubernetes::api::resource::PODS;
 use super::{Run, Stopped};
 use crate::report::{Aspect, Remarks, Verdict};
 
-/// The words of the simulation, and those of clients in Go for a kind that it does not serve.
+/// Error texts that indicate a simulator limitation: the simulator's own, and that of Go clients for a kind that is not
+/// served.
 const NOT_MODELLED: [&str; 2] = ["not modelled", "no matches for kind"];
 
-/// Of a program's log: so many lines, and so many characters of each.
+/// Size of the operator log excerpt in a failure report: lines, and characters per line.
 const LAST_WORDS: (usize, usize) = (3, 500);
 
 #[derive(Default)]
 pub(super) struct Noted {
-    /// It went on calling when nothing was to do.
+    /// Whether the operator kept making API calls when it should have been idle.
     pub(super) is_restless: bool,
     unread: bool,
-    /// How long its status has claimed too much.
+    /// Tracks how long the status overstated the number of ready members.
     pub(super) ready: ReadyIsTrue,
 }
 
 impl Run<'_> {
-    /// Most operators end when they lose their lease or find no API server, and leave the rest to their kubelet.
+    /// Fails the run when the operator exits, unless it is an external process and a fault affects it. Most operators
+    /// exit when they lose their Lease or the API server.
     pub(super) fn operator_has_ended(&mut self, reason: String) -> Result<(), Stopped> {
         if self.user.world.program().is_none() || !self.user.hinders_the_operator() {
             return Err(Stopped {
@@ -35,11 +36,11 @@ impl Run<'_> {
                 reason,
             });
         }
-        self.note(format!("{reason} under a fault, and is started again"));
+        self.note(format!("{reason} during a fault and will be restarted"));
         Ok(())
     }
 
-    /// A card tells of the data also where a story did not get as far as that.
+    /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
     pub(super) async fn read_back_all_the_same(&mut self) {
         if self.user.world.program().is_some() && self.settled_history.is_empty() {
             match self.user.read_back(&self.history()).await {
@@ -49,7 +50,7 @@ impl Run<'_> {
         }
     }
 
-    /// The end of its log, without the frames of a stack.
+    /// Returns the start of a panic or else the last lines of the operator's log, without stack frames.
     pub(super) fn last_words(&self) -> Vec<String> {
         let is_frame =
             |line: &str| line.starts_with(char::is_whitespace) || !line.contains([' ', '{', '\t']);
@@ -61,16 +62,16 @@ impl Run<'_> {
         last.take(LAST_WORDS.0).map(shown).collect()
     }
 
-    /// A mistake in the adapter looks like an operator that does nothing.
+    /// Reports adapter expressions that never yielded a value, because a broken adapter looks like an idle operator.
     pub(super) fn never_read(&self) -> Vec<String> {
         let all = self.user.world.adapter().into_iter().flat_map(|it| it.expressions());
         let readings =
             all.filter(|(key, _)| *key != "read.memory").map(|(key, it)| (key, it.reading()));
         let told = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
-            // 0 and `false` may be the truth of a cluster, but not of all pods.
+            // 0 or `false` can be a valid reading, except for the `pods` selector.
             let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
             Some(format!(
-                "adapter: `{key}` never said anything ({last}); `scenarios adapter` tries it"
+                "adapter: `{key}` never returned a value ({last}); test it with `scenarios adapter`"
             ))
         });
         told.collect()
@@ -84,12 +85,17 @@ impl Run<'_> {
         self.user.world.adapter()?;
         let acts = self.user.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
         let acts = acts.iter().filter_map(|act| match act {
-            ForbiddenAct::BlindDeletion(_) => Some("deletes by name, without the UID"),
-            ForbiddenAct::WriteStorm(_) => Some("writes one object over and over"),
+            ForbiddenAct::BlindDeletion(_) => Some("deletes objects without a UID precondition"),
+            ForbiddenAct::WriteStorm(_) => Some("writes the same object in a hot loop"),
             ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
         });
-        let unscored: BTreeSet<_> =
-            acts.chain(self.noted.is_restless.then_some("is not silent at rest")).collect();
+        let unscored: BTreeSet<_> = acts
+            .chain(
+                self.noted
+                    .is_restless
+                    .then_some("keeps making API calls while the cluster is idle"),
+            )
+            .collect();
         let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
         Some(Remarks {
             left_out: Vec::new(),
@@ -102,7 +108,7 @@ impl Run<'_> {
         })
     }
 
-    /// The simulation says so wherever it is asked: in events, on pods, in members' last words, in answers to the operator.
+    /// Searches warning events, pod statuses and the trace for a message that reveals a simulator limitation.
     async fn not_modelled(&self) -> Option<String> {
         let kubernetes = self.user.world.kubernetes()?;
         let trace = kubernetes.trace().since(0).into_iter().map(|line| line.what);

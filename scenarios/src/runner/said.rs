@@ -1,7 +1,4 @@
-//! What a cluster says of itself when something is not as it should be.
-//!
-//! Owns: which conditions and events are worth reading then, and how they are written down.
-//! Always holds: the same words are there once, however many conditions have them.
+//! Summarises a cluster's unhealthy conditions and warning events for failure reports and the timeline.
 
 use std::time::Duration;
 
@@ -9,18 +6,18 @@ use chaos::observation::Condition;
 
 use super::Run;
 
-/// Time that an API server has to tell events: one that is in trouble is why some runs fail.
+/// Timeout for listing events. The API server may be the reason why the run failed.
 const TELLS_EVENTS: Duration = Duration::from_secs(5);
 
-/// Events that are told: older ones led here, and are in the timeline by what they did.
+/// Maximum number of recent warning events in a failure report.
 const EVENTS: usize = 3;
 
-/// Conditions that are not as in a cluster that is well.
+/// Formats the conditions that differ from those of a healthy cluster.
 pub(super) fn amiss(conditions: &[Condition]) -> Vec<String> {
     words(conditions.iter().filter(|it| !it.is_well()))
 }
 
-/// Conditions with another reason than before.
+/// Formats the unhealthy conditions whose status or reason changed since `before`.
 pub(super) fn news(before: &[Condition], now: &[Condition]) -> Vec<String> {
     let is_known = |condition: &&Condition| {
         let mut before = before.iter();
@@ -33,7 +30,8 @@ pub(super) fn news(before: &[Condition], now: &[Condition]) -> Vec<String> {
     words(now.iter().filter(|it| !it.is_well() && !is_known(it)))
 }
 
-/// `Ready=False, Degraded=True: InvalidSpec: why`.
+/// Formats conditions, merging those with the same reason and message: `Ready=False, Degraded=True: InvalidSpec:
+/// message`.
 fn words<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
     let mut said: Vec<(&Condition, String)> = Vec::new();
     for condition in conditions {
@@ -59,7 +57,7 @@ fn words<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
 }
 
 impl Run<'_> {
-    /// What the status said when a rule was broken, or else when it was seen last, and the last warnings by then.
+    /// Returns the unhealthy conditions and recent warnings as of the first violation, or else the last observation.
     pub(super) async fn said(&self) -> Vec<String> {
         if let Some(said) = &self.said_then {
             return said.clone();

@@ -1,7 +1,6 @@
-//! When faults come, and when they end.
+//! Tracks when faults start and end.
 //!
-//! Owns: the faults of a run that are announced and those that last.
-//! Always holds: what is wrong already only stays so for longer; it has one end.
+//! Invariants: injecting a fault that is already active on the same target extends it, so it is healed only once.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,14 +11,14 @@ use chaos::{
 
 use crate::faults::{Fault, Place, ScheduledFault};
 
-/// What has not come, and what has not ended.
+/// The scheduled and active faults of a run.
 #[derive(Debug, Default)]
 pub struct FaultSchedule {
     announced: Vec<(Due, ScheduledFault)>,
     lasting: Vec<Lasting>,
-    /// When the last of those that last came to its end.
+    /// When the most recent fault ended.
     last_end: Option<Duration>,
-    /// The same of those that hit a member.
+    /// When the most recent fault that targeted a member ended.
     last_end_for_members: Option<Duration>,
     /// How often each kind of fault has fired.
     fired: BTreeMap<String, u64>,
@@ -28,10 +27,10 @@ pub struct FaultSchedule {
 #[derive(Clone, Copy, Debug)]
 enum Due {
     At(Duration),
-    /// It has come, and goes on for as long as nobody calls it off.
+    /// The next occurrence of a fault that has fired before and repeats until cancelled.
     Again(Duration),
     When(Situation),
-    /// It found nothing to hit, and tries again after every observation.
+    /// The fault found no target, and is retried after every observation.
     Postponed,
 }
 
@@ -45,20 +44,20 @@ impl Due {
     }
 }
 
-/// A fault that has begun and is to end.
+/// An injected fault that has not been healed yet.
 #[derive(Debug)]
 pub struct Lasting {
-    /// When it began, since the world did.
+    /// Injection time, relative to the start of the run.
     pub began: Duration,
-    /// When it is to end.
+    /// The time at which to heal the fault.
     pub until: Duration,
     pub fault: Fault,
-    /// Whom it hit, when it hit a member.
+    /// The targeted member, if any.
     pub victim: Option<Victim>,
 }
 
 impl FaultSchedule {
-    /// Announces a fault, now.
+    /// Schedules a fault. Delays in its trigger are relative to `now`.
     pub fn announce(&mut self, scheduled: ScheduledFault, now: Duration) {
         let due = match scheduled.trigger {
             Trigger::Now => Due::At(now),
@@ -68,7 +67,7 @@ impl FaultSchedule {
         self.announced.push((due, scheduled));
     }
 
-    /// Keeps a fault that found nothing to hit, until it does or is cancelled.
+    /// Queues a fault that found no target, to be retried until it finds one or is cancelled.
     pub fn postpone(&mut self, fault: Fault) {
         let scheduled = ScheduledFault { trigger: Trigger::Now, fault };
         if !self.announced.iter().any(|(_, known)| *known == scheduled) {
@@ -87,7 +86,7 @@ impl FaultSchedule {
         self.fired.get(&fault.kind()).copied().unwrap_or_default()
     }
 
-    /// When the next thing is due, if it is known.
+    /// Returns the next time at which a timed fault starts or an active one ends.
     #[must_use]
     pub fn next(&self) -> Option<Duration> {
         let comes = self.announced.iter().filter_map(|(due, _)| match due {
@@ -97,13 +96,14 @@ impl FaultSchedule {
         comes.chain(self.next_end()).min()
     }
 
-    /// When the next fault ends, if one lasts.
+    /// Returns the next time at which an active fault ends.
     #[must_use]
     pub fn next_end(&self) -> Option<Duration> {
         self.lasting.iter().map(|it| it.until).min()
     }
 
-    /// Takes the faults that begin now, by the clock or by what was seen last.
+    /// Removes and returns the faults that are triggered by `now` or by the observation `look`. Reschedules repeating
+    /// ones.
     pub fn take_due(&mut self, now: Duration, look: Option<&Observation>) -> Vec<Fault> {
         let due = |due: &Due| due.is_now(now, look);
         let taken: Vec<_> = self.announced.extract_if(.., |(it, _)| due(it)).collect();
@@ -111,8 +111,8 @@ impl FaultSchedule {
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
-    /// What is wrong in the same place already only stays so for longer: two ends of one fault would
-    /// mend the world while it is still to be broken.
+    /// Extends the same fault if it is already active on this target, and returns whether it was. Otherwise the first
+    /// to expire would heal both.
     pub fn prolong(&mut self, fault: &Fault, victim: Option<&Victim>, now: Duration) -> bool {
         let Some(span) = fault.lasts() else {
             return false;
@@ -128,23 +128,24 @@ impl FaultSchedule {
         is_known
     }
 
-    /// Notes a fault that began at this time, if it has an end.
+    /// Records an injected fault as active, unless it is instantaneous.
     pub fn began(&mut self, fault: Fault, victim: Option<Victim>, at: Duration) {
         let until = match (fault.lasts(), fault.call()) {
             (Some(span), _) => at + span.duration(),
-            // It waits for its call, until it is healed.
+            // A fault that waits for an API call stays active until it is healed.
             (None, Some(_)) => Duration::MAX,
             (None, None) => return,
         };
         self.lasting.push(Lasting { began: at, until, fault, victim });
     }
 
-    /// Takes the faults that end now.
+    /// Removes and returns the active faults that have expired.
     pub fn take_ended(&mut self, now: Duration) -> Vec<Lasting> {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
-    /// Moves the faults of links to the pods that have taken the place of their ends: each with whom it hit, and hits now.
+    /// Moves link faults to the pods that replaced their endpoints. Returns each moved fault with its old and new
+    /// target.
     pub fn follow(&mut self, look: &Observation) -> Vec<(Fault, Victim, Victim)> {
         let moved = self.lasting.iter_mut().filter_map(|it| {
             let ends = it.victim.as_mut().filter(|victim| victim.peer.is_some())?;
@@ -154,12 +155,12 @@ impl FaultSchedule {
         moved.collect()
     }
 
-    /// Puts one back that could not be ended.
+    /// Requeues a fault that could not be healed.
     pub fn try_again(&mut self, lasting: Lasting) {
         self.lasting.push(lasting);
     }
 
-    /// Notes the end of a fault.
+    /// Records that a fault was healed at `now`.
     pub fn ended(&mut self, victim: Option<&Victim>, now: Duration) {
         self.last_end = Some(now);
         if victim.is_some() {
@@ -167,23 +168,23 @@ impl FaultSchedule {
         }
     }
 
-    /// What was announced and has not come, as the scenario says it.
+    /// Returns the scenario lines of the scheduled faults that have not fired yet.
     #[must_use]
     pub fn announced(&self) -> Vec<String> {
         let faults = self.announced.iter().filter(|(due, _)| !matches!(due, Due::Again(_)));
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
-    /// Those that have lasted less than this by now, as the scenario says them.
+    /// Returns the scenario lines of the faults that have been active for less than `least`.
     #[must_use]
     pub fn younger_than(&self, least: Duration, now: Duration) -> Vec<String> {
-        // Who waits for a call has not come to its end before that.
+        // Exclude faults that wait for an API call, which have no duration.
         let young = self.lasting.iter().filter(|it| it.fault.call().is_none());
         let young = young.filter(|it| now.saturating_sub(it.began) < least);
         young.map(|it| it.fault.to_string()).collect()
     }
 
-    /// Lets nothing begin any more, and everything end now.
+    /// Drops all scheduled faults and makes the active ones expire now.
     pub fn cancel(&mut self, now: Duration) {
         self.announced.clear();
         for lasting in &mut self.lasting {
@@ -191,25 +192,25 @@ impl FaultSchedule {
         }
     }
 
-    /// By how much the faults that last multiply what clients do: the largest counts.
+    /// Returns the largest client traffic multiplier of any active fault, or 1.
     #[must_use]
     pub fn load(&self) -> u32 {
         self.lasting.iter().filter_map(|it| it.fault.factor()).max().unwrap_or(1)
     }
 
-    /// Whether no fault lasts.
+    /// Whether no fault is active.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.lasting.is_empty()
     }
 
-    /// Since when nothing has been wrong; `None` when nothing ever was.
+    /// When the most recent fault ended, or `None` if none has.
     #[must_use]
     pub fn over_since(&self) -> Option<Duration> {
         self.last_end
     }
 
-    /// Since when nothing has been wrong with a member; `None` when nothing ever was.
+    /// When the most recent fault that targeted a member ended, or `None` if none has.
     #[must_use]
     pub fn over_for_members_since(&self) -> Option<Duration> {
         self.last_end_for_members
@@ -222,7 +223,8 @@ impl Lasting {
     }
 }
 
-/// Where a fault is: machines are shared by pods, and a link is the same from both ends.
+/// Identifies a fault's target: the node for node faults, otherwise the pod. The ends of a link are sorted, so its
+/// direction is ignored.
 fn place<'a>(fault: &Fault, victim: Option<&'a Victim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
     let own = if fault.row().place == Place::Node { &victim.node } else { &victim.uid };
@@ -231,7 +233,7 @@ fn place<'a>(fault: &Fault, victim: Option<&'a Victim>) -> Option<[&'a str; 2]> 
     Some(ends)
 }
 
-/// What is left of a fault that has come now.
+/// Returns the next occurrence of a repeating fault that has just fired, if any.
 fn next_time(came: ScheduledFault, now: Duration) -> Option<(Due, ScheduledFault)> {
     let Trigger::Every(span, times) = came.trigger else { return None };
     let at = now + span.duration();
@@ -300,7 +302,7 @@ mod tests {
             assert_eq!(schedule.announced().len(), 1);
             let came = (0..=5).filter(|at| !schedule.take_due(seconds(*at), None).is_empty());
             assert_eq!(came.collect::<Vec<_>>(), expected);
-            assert!(schedule.announced().is_empty(), "nothing is owed");
+            assert!(schedule.announced().is_empty(), "no occurrence is pending");
         }
     }
 

@@ -1,27 +1,27 @@
-//! A member that has lost its data and begun an empty cluster under the same IDs.
+//! Detects split brain: a member that lost its data and bootstrapped an empty cluster with the same IDs.
 //!
-//! Owns: telling it from a cluster that was made smaller, by what members say alone.
-//! Always holds: its list is taken out of a look, so that no judge and no timeline takes it for the membership.
-//! Deliberately does not know: what an operator should do about it.
+//! Unlike a scale-down, this makes the member's applied index go backwards. Its member list is removed from
+//! observations, so that checks and the timeline do not take it for the real membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chaos::Observation;
 
-/// What earlier looks at one cluster have shown.
+/// Detects split brain by comparing successive observations of one cluster.
 #[derive(Default)]
 pub(super) struct SecondClusters {
-    /// UID of its resource.
+    /// UID of the EtcdCluster.
     of: Option<String>,
-    /// By the UID of a pod: what its member had applied when it listed others, if that was its last list. A recovery may
-    /// go back in the log too, but in a new pod.
+    /// Applied index of each member whose last member list included others, by pod UID. A quorum recovery can also
+    /// lower the index, but uses a new pod.
     among_others: BTreeMap<String, u64>,
-    /// IDs of those that have begun again, and have listed nobody else since.
+    /// IDs of members that bootstrapped an empty cluster and have listed no other member since.
     found: BTreeSet<u64>,
 }
 
 impl SecondClusters {
-    /// Takes the lists of such members out of the look, and tells of those that are new.
+    /// Removes the member lists of split-brain members from `look`. Returns a timeline message for each newly detected
+    /// one.
     pub(super) fn take_out(&mut self, look: &mut Observation) -> Vec<String> {
         let of = look.resource.as_ref().map(|it| &it.uid);
         if self.of.as_ref() != of {
@@ -38,7 +38,10 @@ impl SecondClusters {
             } else if member.leader == member.id {
                 let before = self.among_others.remove(&pod.uid);
                 if before > Some(member.applied) && self.found.insert(member.id) {
-                    told.push(format!("etcd: {} has begun an empty cluster of its own", pod.name));
+                    told.push(format!(
+                        "etcd: {} bootstrapped an empty cluster of its own (split brain)",
+                        pod.name
+                    ));
                 }
             }
             if self.found.contains(&member.id) {
@@ -55,7 +58,7 @@ mod tests {
 
     use super::*;
 
-    /// Whether the list is believed in each of these looks: the pod, what is applied, and how many are listed.
+    /// Returns whether the member list is kept for each observation, given as (pod UID, applied index, member count).
     fn believed<const N: usize>(looks: [(&str, u64, u64); N]) -> [bool; N] {
         let mut second = SecondClusters::default();
         looks.map(|(uid, applied, listed)| {

@@ -1,7 +1,4 @@
-//! What changed between two looks, in words.
-//!
-//! Owns: the sentences of a timeline.
-//! Always holds: two equal looks have nothing to tell.
+//! Describes the differences between two observations as timeline messages.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +10,7 @@ use chaos::{
 
 use super::said;
 
-/// What changed from `before` to `now`.
+/// Returns one message for each change from `before` to `now`.
 pub(super) fn changes(before: Option<&Observation>, now: &Observation) -> Vec<String> {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);
@@ -31,7 +28,7 @@ fn resource(before: Option<&Resource>, now: Option<&Resource>, told: &mut Vec<St
         (Some(_), None) => told.push("the EtcdCluster is gone".to_owned()),
         (before, Some(now)) => {
             if before.is_some_and(|before| before.uid != now.uid) {
-                told.push("another EtcdCluster took the place of the one before".to_owned());
+                told.push("the EtcdCluster was deleted and recreated".to_owned());
             }
             let known = before.map(|before| (before.phase.as_str(), before.ready));
             if known != Some((&now.phase, now.ready)) && !now.phase.is_empty() {
@@ -71,7 +68,7 @@ fn pods(before: &[Pod], now: &[Pod], told: &mut Vec<String>) {
     }
 }
 
-/// That a member is gone does not say by whose hand.
+/// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
 fn removals(before: &Observation, now: &Observation, told: &mut Vec<String>) {
     for call in &now.destructive_calls {
         let Act::RemovesMember(id) = call.act else { continue };
@@ -83,7 +80,7 @@ fn removals(before: &Observation, now: &Observation, told: &mut Vec<String>) {
 fn members(before: &Observation, now: &Observation, told: &mut Vec<String>) {
     let applied = |look: &Observation| look.newest_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
-        return; // Nobody tells, or only a member that lags behind, whose list is an old one.
+        return; // No member list is available, or only a stale one from a lagging member.
     }
     let (known, still) = (by_id(before), by_id(now));
     for (id, member) in &known {
@@ -111,7 +108,7 @@ fn by_id(look: &Observation) -> BTreeMap<u64, &Listed> {
     members.into_iter().flatten().map(|member| (member.id, member)).collect()
 }
 
-/// A member is best known by its name; one that never started has only an ID.
+/// Returns the member's name, falling back to its pod's name and then its hex ID.
 fn name(member: &Listed, look: &Observation) -> String {
     let pod = look.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == member.id));
     match (member.name.as_str(), pod) {

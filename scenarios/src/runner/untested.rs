@@ -1,8 +1,5 @@
-//! Faults that have tested nothing.
-//!
-//! Owns: which of them a green run has to tell of: those that never came, hit nobody or lasted no time,
-//! and those after which nobody looked.
-//! Always holds: each is told once.
+//! Tracks faults that tested nothing, so that a passing run can report them: those that never triggered, found no
+//! target, were healed immediately, or had no expectation after them.
 
 use super::{LOOK_EVERY, Run, Stopped};
 use crate::{
@@ -12,8 +9,8 @@ use crate::{
 };
 
 impl Run<'_> {
-    /// Waits for what is expected, which judges the faults before it. That nothing was violated says
-    /// only what was seen by then.
+    /// Checks an expectation and marks the preceding faults as tested. `NoViolation` does not mark them, because it
+    /// does not wait.
     pub(super) async fn judge(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
         if let Err(mut stopped) = self.expect(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
@@ -40,7 +37,7 @@ impl Run<'_> {
         })
     }
 
-    /// Notes what `heal everything` leaves without effect.
+    /// Records the faults that `heal everything` cancels or ends before they can take effect.
     pub(super) fn call_off(&mut self) {
         let young = self.faults.younger_than(LOOK_EVERY, self.user.elapsed());
         self.unjudged.retain(|fault| !young.contains(fault));
@@ -48,20 +45,20 @@ impl Run<'_> {
         self.note_untested(young, WhyUntested::LastedNoTime);
     }
 
-    /// Notes a fault that was announced, and found nobody. A soak tells of none, and must not grow by them.
+    /// Records a fault that found no target. Soak runs skip this to keep memory bounded.
     pub(super) fn missed(&mut self, fault: &Fault) {
         if !self.leaves_out_what_cannot_be_done {
             self.note_untested(vec![fault.to_string()], WhyUntested::HitNobody);
         }
     }
 
-    /// Notes a line of an unscripted scenario that did not apply.
+    /// Records a line of an unscripted scenario that was skipped.
     pub(super) fn skip(&mut self, line: &impl ToString, why: &str) {
         self.note(format!("skipped `{}`: {why}", line.to_string()));
         self.note_untested(vec![line.to_string()], WhyUntested::Skipped);
     }
 
-    /// All of them, at the end of a run that passed.
+    /// Returns all faults that tested nothing. Call at the end of a passing run.
     pub(super) fn untested(&mut self) -> Vec<Untested> {
         self.note_untested(self.faults.announced(), WhyUntested::RunWasOver);
         let unjudged = std::mem::take(&mut self.unjudged);

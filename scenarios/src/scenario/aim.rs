@@ -1,7 +1,4 @@
-//! Whether a fault can hit whom it names, as far as a file alone tells.
-//!
-//! Owns: the mistakes in aiming that are refused before anything runs.
-//! Always holds: where a member may be there by then, it is left to the run to find out.
+//! Validates fault targets while a scenario is parsed. A target that might exist at run time is accepted.
 
 use chaos::fault::{Target, Trigger};
 
@@ -13,15 +10,15 @@ use super::{
 };
 use crate::faults::ScheduledFault;
 
-/// What there is to aim at, while a file is read.
+/// Tracks which fault targets can exist at each line of a scenario.
 pub(super) struct Aims {
-    /// The most pods that there can be. Unknown once anything has happened for which an operator may add one.
+    /// Upper bound on the number of pods, or `None` after any action or fault that may make the operator add one.
     pub(super) pods: Option<u32>,
     pub(super) has_zones: bool,
 }
 
 impl Aims {
-    /// Tells the next instruction.
+    /// Validates the next instruction's fault target, if any, and updates the pod bound.
     pub(super) fn tell(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(deed)) if deed.is(&CREATE) || deed.is(&SCALE) => {
@@ -39,37 +36,39 @@ impl Aims {
 
     fn check(&self, ScheduledFault { trigger, fault }: &ScheduledFault) -> Result<(), String> {
         if matches!(trigger, Trigger::Every(span, _) if *span < Span::SECOND) {
-            return Err("a fault comes once a second at most: say `every 1s` or longer".to_owned());
+            return Err(
+                "a fault can repeat at most once per second: use `every 1s` or longer".to_owned()
+            );
         }
         if let Some((one, other)) = fault.target().zip(fault.peer()) {
             let is_the_same = one == other && matches!(one, Target::Leader | Target::Ordinal(_));
             if is_the_same || one.is_group() || other.is_group() {
                 return Err(
-                    "a link is between two members, such as `the leader and a follower`".to_owned()
+                    "a link must connect two different members, such as `the leader and a follower`".to_owned()
                 );
             }
         }
         let pods = self.pods.filter(|_| *trigger == Trigger::Now);
         fault.target().into_iter().chain(fault.peer()).try_for_each(|whom| match (whom, pods) {
             (Target::Zone, _) if !self.has_zones => {
-                Err("there are no zones: say `volumes in zones` before the first step".to_owned())
+                Err("there are no zones: add `volumes in zones` before the first step".to_owned())
             }
-            (Target::Ordinal(ordinal), Some(pods)) if ordinal >= pods => {
-                Err(format!("there is no {whom} among {pods}: members are numbered from 0"))
-            }
+            (Target::Ordinal(ordinal), Some(pods)) if ordinal >= pods => Err(format!(
+                "there is no {whom} in a cluster of {pods}: members are numbered from 0"
+            )),
             (Target::Followers(count), Some(pods)) if count >= pods => {
-                Err(format!("there are no {whom} among {pods}: one of them leads"))
+                Err(format!("there are no {whom} in a cluster of {pods}: one member is the leader"))
             }
             _ => Ok(()),
         })
     }
 }
 
-/// What is wrong with the words of a fault that name a pod of another cluster.
+/// Returns an error message if a fault line names a pod of another cluster.
 pub(super) fn stranger(words: &[Word], cluster: &str) -> Option<String> {
     let mut pods = words.iter().filter_map(slot::pod);
     let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;
     Some(format!(
-        "`{name}-{ordinal}` is no pod of this cluster: did you mean `{cluster}-{ordinal}`?"
+        "`{name}-{ordinal}` is not a pod of this cluster: did you mean `{cluster}-{ordinal}`?"
     ))
 }

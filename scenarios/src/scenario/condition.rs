@@ -1,23 +1,20 @@
-//! A condition of the status: `available`, `progressing`, `degraded`, `ready`.
-//!
-//! Owns: its words in files, and its name in the status.
-//! Always holds: a condition prints as it is written.
+//! The status condition types that a scenario can check: `available`, `progressing`, `degraded` and `ready`.
 
 use std::{fmt, str::FromStr};
 
-/// A condition of an EtcdCluster.
+/// The type of an EtcdCluster status condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     Available,
-    /// The cluster is on its way to its spec.
+    /// The operator is changing the cluster to match its spec.
     Progressing,
     Degraded,
-    /// The cluster is as its spec asks for.
+    /// The cluster matches its spec.
     Ready,
 }
 
 impl Condition {
-    /// Its type in the status.
+    /// Returns the condition's `type` as it appears in the status.
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {

@@ -1,30 +1,27 @@
-//! A mistake in a scenario file, shown as rustc shows one.
-//!
-//! Owns: the place of a mistake, its message, and their layout.
-//! Always holds: what is shown names file, line and column, and what could stand there instead.
+//! Errors in scenario files, formatted like rustc diagnostics with file, line, column and suggestions.
 
 use std::fmt;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
     pub line: usize,
-    /// Column of the first character, from 1.
+    /// One-based column at which the error starts.
     pub column: usize,
-    /// Characters that are wrong.
+    /// Number of characters to underline.
     pub length: usize,
-    /// The line as it stands in the file.
+    /// The source line.
     pub text: String,
     pub message: String,
-    /// What stands beside the carets.
+    /// Text shown next to the carets.
     pub label: String,
-    /// What was probably meant.
+    /// A suggested fix.
     pub help: Option<String>,
-    /// Sentences that may stand here.
+    /// The sentence patterns that are valid at this position.
     pub allowed: Vec<String>,
 }
 
 impl Diagnostic {
-    /// A mistake without further advice.
+    /// Creates a diagnostic without a label or suggestions.
     #[must_use]
     pub fn new(
         line: usize,
@@ -48,7 +45,7 @@ impl Diagnostic {
     fn show(&self, file: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { line, column, .. } = self;
         let gutter = " ".repeat(line.to_string().len());
-        // Tabs stay tabs in the padding, so that the caret stands under its word.
+        // Keep tabs in the padding, so that the carets line up.
         let before = self.text.chars().take(column - 1);
         let padding: String = before.map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
         writeln!(f, "error: {}", self.message)?;
@@ -68,11 +65,11 @@ impl Diagnostic {
     }
 }
 
-/// A file that is no scenario, with everything that is wrong with it.
+/// An invalid scenario file, with all its errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct Refused {
     pub file: String,
-    /// The mistakes, in the order of their lines.
+    /// The errors, in line order.
     pub diagnostics: Vec<Diagnostic>,
 }
 
@@ -83,8 +80,7 @@ impl fmt::Display for Refused {
             writeln!(f)?;
         }
         let count = self.diagnostics.len();
-        let mistakes =
-            if count == 1 { "1 mistake".to_owned() } else { format!("{count} mistakes") };
-        write!(f, "error: {} is not a scenario: {mistakes}", self.file)
+        let mistakes = if count == 1 { "1 error".to_owned() } else { format!("{count} errors") };
+        write!(f, "error: {} is not a valid scenario: {mistakes}", self.file)
     }
 }

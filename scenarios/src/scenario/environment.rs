@@ -6,8 +6,8 @@ use super::Span;
 
 const DEFAULT_NODES: u32 = 3;
 
-/// The infrastructure that the heading states. The default is a fast, quiet cluster of three
-/// nodes with one operator.
+/// The infrastructure described in the scenario header. The default is a fast, quiet three-node cluster with one
+/// operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Environment {
     /// The factor by which controllers, the scheduler and the kubelets react more slowly.
@@ -43,7 +43,7 @@ impl Default for Environment {
     }
 }
 
-/// One sentence about the [`Environment`].
+/// One [`Environment`] setting, written as one line in the scenario header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Setting {
     KubernetesSlowdown(u32),

@@ -1,7 +1,4 @@
-//! The sentences that say what goes wrong.
-//!
-//! Owns: one sentence for each row of [`crate::faults`].
-//! Always holds: every fault can be said, and what says it is what it prints.
+//! Sentence patterns for faults, one for each definition in [`crate::faults`].
 
 use std::{borrow::Cow, sync::LazyLock};
 
@@ -14,15 +11,15 @@ use super::{
 };
 use crate::faults::{Fault, Row, ScheduledFault, rows};
 
-/// Sentences that are a fault.
+/// Patterns that inject a fault immediately.
 static FAULTS: LazyLock<Vec<Sentence>> = LazyLock::new(|| rows().map(say).collect());
 
-/// Sentences that announce a fault.
+/// Patterns of the form `when <situation> : <fault>`.
 static ANNOUNCED: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
     let announced = Situation::ALL.iter().map(|(words, situation)| Sentence {
         form: Cow::Owned(format!("when {words} : <fault>")),
         places: &[Place::Step],
-        meaning: "something goes wrong as soon as this is seen; the step goes on",
+        meaning: "injects the fault as soon as this is observed; the step continues without waiting",
         make: Make::When(*situation),
     });
     announced.collect()
@@ -32,7 +29,7 @@ pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
     FAULTS.iter().chain(ANNOUNCED.iter())
 }
 
-/// The sentences that may stand after an announcement.
+/// Returns the fault patterns that can fill a `<fault>` slot.
 pub(super) fn faults() -> impl Iterator<Item = &'static Sentence> {
     FAULTS.iter()
 }
@@ -46,7 +43,7 @@ fn say(row: &'static Row) -> Sentence {
     }
 }
 
-/// The fault with the sentence's values, now.
+/// Builds a statement that injects `kind` immediately, with its slots filled from `values`.
 pub(super) fn fault(kind: Fault, values: &[Value]) -> Option<Statement> {
     let mut fault = kind;
     let slots = kind.row().words.split(' ').filter(|word| word.starts_with('<'));

@@ -1,7 +1,4 @@
-//! Which sentence a line of words is.
-//!
-//! Owns: matching words against the table, and what could have stood at the first misfit.
-//! Always holds: a line that is no sentence is refused at the first word that fits none.
+//! Matches a tokenised line against the sentence patterns. An error points to the first word that no pattern accepts.
 
 use super::{
     Action, faults,
@@ -10,23 +7,24 @@ use super::{
     words::Word,
 };
 
-/// Why a line is no sentence.
+/// Describes why a line matches no sentence pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mismatch {
-    /// Index of the first word that fits nothing; the number of words when the line ends too soon.
+    /// Index of the first word that no pattern accepts, or the word count if the line ends too early.
     pub at: usize,
-    /// What could stand there.
+    /// Descriptions of what is valid at that position.
     pub expected: Vec<String>,
-    /// The words that could stand there literally, for "did you mean".
+    /// The keywords that are valid at that position, for "did you mean" suggestions.
     pub literals: Vec<&'static str>,
-    /// Why the word is not the value that it should be.
+    /// The parse error, if the word is an invalid value for a slot.
     pub reason: Option<String>,
 }
 
-/// Finds the sentence that the words are.
+/// Parses a tokenised line into a statement.
 ///
 /// # Errors
-/// When none that may stand at `place` fits.
+///
+/// When the line matches no pattern that is allowed at `place`.
 pub fn read(words: &[Word], place: Place) -> Result<Statement, Mismatch> {
     let here = sentences().filter(|sentence| sentence.places.contains(&place));
     read_one(words, here)
@@ -50,7 +48,7 @@ fn read_one(
     Err(best)
 }
 
-/// Keeps the mismatch that came further; of equals, joins what they expected.
+/// Returns the mismatch that matched more words. On a tie, merges their expected values.
 fn further(mut best: Mismatch, other: Mismatch) -> Mismatch {
     match other.at.cmp(&best.at) {
         std::cmp::Ordering::Less => best,
@@ -68,7 +66,7 @@ fn further(mut best: Mismatch, other: Mismatch) -> Mismatch {
     }
 }
 
-/// How many words from the first on fit the sentence.
+/// Returns how many leading words match `sentence`.
 #[must_use]
 pub fn fits_up_to(words: &[Word], sentence: &'static Sentence) -> usize {
     fit(words, sentence).map_or_else(|mismatch| mismatch.at, |_| words.len())
@@ -113,7 +111,8 @@ fn fit(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Value>, Mismat
     Ok(values)
 }
 
-/// A slot that the words from `at` on do not fill. Of a member, the first of its two words may fit.
+/// Builds the mismatch for a slot that the words at `at` do not fill. For a two-word member target such as `the
+/// leader`, the error may be at the second word.
 fn misfit(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mismatch {
     let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
     let second = match first.as_deref() {
@@ -131,7 +130,7 @@ fn misfit(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mism
     }
 }
 
-/// The fault that the words from `at` on are.
+/// Parses the words from `at` onwards as a fault.
 fn fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
     let rest = words.get(at..).unwrap_or_default();
     match read_one(rest, faults::faults()) {

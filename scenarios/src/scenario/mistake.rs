@@ -1,7 +1,5 @@
-//! What is said of a line that is no sentence.
-//!
-//! Owns: the words of such a diagnostic.
-//! Always holds: it says what was expected, what was found, and which sentences go like the line.
+//! Builds the diagnostic for a line that matches no sentence pattern: what was expected, what was found, and similar
+//! patterns.
 
 use super::{
     Diagnostic,
@@ -11,10 +9,10 @@ use super::{
     words::Word,
 };
 
-/// More sentences than these help nobody who looks for one.
+/// Maximum number of patterns to suggest for an unknown first word.
 const LISTED: usize = 12;
 
-/// How sentences begin, each with the words that people try for it.
+/// Leading keywords, each with synonyms that users are likely to try instead.
 const MEANT: &[(&str, &[&str])] = &[
     ("cut", &["partition", "isolate", "disconnect", "split", "block", "drop"]),
     ("in", &["after", "at", "later"]),
@@ -31,7 +29,7 @@ const MEANT: &[(&str, &[&str])] = &[
     ("back up", &["backup", "snapshot"]),
 ];
 
-/// The diagnostic for line `number`, which reads `text`.
+/// Builds the syntax error for line `number`, whose content is `text`.
 pub(super) fn refuse(
     words: &[Word],
     mismatch: &Mismatch,
@@ -53,7 +51,7 @@ pub(super) fn refuse(
     let mut diagnostic = Diagnostic::new(number, column, length, text, message);
     diagnostic.label = match mismatch.expected.len() {
         0..=3 => format!("expected {expected}"),
-        _ => "no sentence goes on like this here".to_owned(),
+        _ => "no sentence pattern continues like this".to_owned(),
     };
     diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
     diagnostic.allowed = allowed(words, mismatch, place);
@@ -64,16 +62,16 @@ pub(super) fn refuse(
     diagnostic
 }
 
-/// Nearly everything could stand there, so only what was probably meant is listed.
+/// Rewrites the diagnostic for an unknown first word, listing only the likely patterns instead of all of them.
 fn unknown_beginning(diagnostic: &mut Diagnostic, word: &str, near: Option<&str>, place: Place) {
     let typed = word.to_ascii_lowercase();
     let is_mark = !typed.contains(char::is_alphabetic);
     let meant = MEANT.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
     let meant = meant.map(|(begin, _)| *begin).or(near).filter(|_| !is_mark);
-    diagnostic.message = format!("nothing that may stand here begins with `{word}`");
+    diagnostic.message = format!("no sentence allowed here starts with `{word}`");
     diagnostic.help = Some(match meant {
         Some(meant) => format!("did you mean `{meant}`?"),
-        None if is_mark => format!("leave out `{word}`: lines have no marks or numbers"),
+        None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
         None => "`scenarios language` lists every sentence".to_owned(),
     });
     let here = sentences().filter(|sentence| sentence.places.contains(&place));
@@ -89,7 +87,7 @@ fn either(expected: &[String]) -> String {
     }
 }
 
-/// The sentences that go like the line up to the mistake.
+/// Returns the patterns that match the line up to the error.
 fn allowed(words: &[Word], mismatch: &Mismatch, place: Place) -> Vec<String> {
     sentences()
         .filter(|sentence| sentence.places.contains(&place))

@@ -1,14 +1,11 @@
-//! What a scenario says: the cluster, the steps, what must hold.
+//! The scenario language: the data model of a scenario file, its parser and its printer.
 //!
-//! Owns: the model of a scenario file and its vocabulary, which is closed: every action is a row of [`actions`], and
-//! every expectation a variant here.
-//! Always holds: a parsed scenario makes sense as a story (nothing is scaled before it is created);
-//! printing a scenario and parsing the text gives the same scenario.
-//! Deliberately does not know: worlds, and how anything is carried out.
+//! The vocabulary is closed: every user action is defined in [`actions`], and every expectation is an [`Expectation`]
+//! variant. Start reading at [`parse`](mod@parse), which uses [`matching`] to match each line against the sentence
+//! patterns.
 //!
-//! Reading order: this file, [`words`] (a line as words), [`sentence`] (every sentence a file may
-//! contain, in one table) with its [`slot`]s, [`actions`] and [`faults`], [`matching`], [`parse`](mod@parse), [`story`] (what
-//! makes sense when), [`schedule`](mod@schedule), [`print`](mod@print), [`diagnostic`] and `mistake` (how a mistake is shown).
+//! Invariants: a parsed scenario has its actions in a valid order (for example, no scaling before creation). Printing a
+//! scenario and parsing the text yields the same scenario.
 
 pub mod actions;
 mod aim;
@@ -53,46 +50,46 @@ use std::time::Duration;
 
 use crate::faults::ScheduledFault;
 
-/// Most members that a scenario may ask for; the same bound as the resource's schema.
+/// Maximum cluster size in a scenario. Matches the limit in the EtcdCluster schema.
 pub const MAX_SIZE: u32 = 9;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// The comment on top: what this is about, for people.
+    /// The description in the file's leading comment, one entry per line.
     pub story: Vec<String>,
-    /// How it is run where nobody says.
+    /// Run options set in the file, used unless the command line overrides them.
     pub run_as: RunAs,
-    /// The cluster it is about.
+    /// The cluster under test.
     pub cluster: Cluster,
-    /// What clients do all the while.
+    /// Client traffic during the run, if any.
     pub traffic: Option<Traffic>,
-    /// What is particular about where it takes place.
+    /// The Kubernetes environment: topology, installed add-ons and existing objects.
     pub surroundings: Surroundings,
     /// Whether actions may overlap in any way. Impossible ones are then skipped, and the oracles check the run.
     pub unscripted: bool,
-    /// What happens, in order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
-    /// What must hold when all is over.
+    /// Expectations that are checked after the last step.
     pub finally: Vec<Expectation>,
 }
 
-/// What clients do from the first moment that the cluster answers.
+/// Client load, applied as soon as the cluster responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Traffic {
     /// Writes per second, over all clients.
     pub puts: u32,
     /// Reads per second, over all clients.
     pub reads: u32,
-    /// Number of keys that they touch.
+    /// Number of distinct keys that the clients use.
     pub keys: u32,
 }
 
-/// A named part of the story.
+/// A named sequence of actions and expectations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Its name, unique in the file.
+    /// The title, unique within the scenario.
     pub title: String,
-    /// What is done and expected, in order.
+    /// The actions and expectations, in order.
     pub instructions: Vec<Instruction>,
 }
 
@@ -100,70 +97,69 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Instruction {
     Do(Action),
-    /// Something must come true, or hold.
+    /// An expectation to check or wait for.
     Expect(Expectation),
 }
 
-/// What is done in a step.
+/// An action in a scenario step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     User(Deed),
-    /// Nobody does anything for a while.
+    /// Waits for the given duration.
     Wait(Span),
-    /// Something goes wrong, now or later.
+    /// Injects a fault, immediately or when its trigger fires.
     Strike(ScheduledFault),
-    /// Whatever is wrong ends, as far as it can.
+    /// Ends all active faults and cancels the scheduled ones.
     Heal,
 }
 
-/// What must come true, or hold.
+/// A condition that a scenario checks or waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Expectation {
-    /// The cluster gets to exactly this many voters, all healthy, agreed on by every one of them,
-    /// and the status says so.
+    /// The cluster reaches exactly `count` healthy voters, and all members and the status agree on that.
     Members { count: u32, within: Span },
-    /// It has this many members and keeps them, without a single change, for a while.
+    /// The cluster keeps `count` members for `lasting`, without any pod or membership change.
     Stays { count: u32, lasting: Span },
-    /// The second cluster gets to exactly this many members, in the same sense.
+    /// The second EtcdCluster reaches exactly `count` healthy voters.
     Beside { count: u32, within: Span },
-    /// The resource and everything that belonged to it is gone.
+    /// The EtcdCluster and all its objects are deleted.
     NothingLeft { within: Span },
-    /// The resource and everything that belonged to it is gone, except for its volumes.
+    /// The EtcdCluster and all its objects except its volumes are deleted.
     OnlyVolumesLeft { within: Span },
-    /// The status says of a condition whether it holds.
+    /// The status condition `kind` has the value `holds`.
     Condition { kind: Condition, holds: bool, within: Span },
-    /// A condition's reason or message contains a text.
+    /// A condition's reason or message contains `text`.
     StatusNames { text: String, within: Span },
-    /// The backup that the user asked for last is complete.
+    /// The most recently requested backup completes.
     BackedUp { within: Span },
-    /// What that backup says of itself contains a text.
+    /// The status of the most recently requested EtcdBackup contains `text`.
     BackupNames { text: String, within: Span },
-    /// That backup has taken the place of what the cluster had. Clients go on from here.
+    /// The in-place restore completes. Client traffic then resumes.
     Restored { within: Span },
-    /// What the user has noted is in the store, as far as the status tells.
+    /// The status shows that the archived log covers the recorded restore target.
     MomentStored { within: Span },
-    /// It can be read, unless clients have written other values since.
+    /// Every key of the recorded restore target is readable, unless clients have overwritten it since.
     MomentReadable,
-    /// One more drill has passed.
+    /// Another drill (restore test) passes.
     Drilled { within: Span },
-    /// An application with keys of its own can use those alone, or nothing any more.
+    /// The EtcdUser can access only its own keys or, if not `admitted`, none at all.
     Tenant {
-        /// Whether it may still use them.
+        /// Whether the EtcdUser is expected to have access.
         admitted: bool,
         within: Span,
     },
-    /// What clients had written when that backup was asked for can be read.
+    /// Everything written before the last backup was requested is readable.
     BackupReadable,
-    /// Since the step began, some write was acknowledged at least this often.
+    /// Since the step began, no gap between acknowledged writes has exceeded `longest`.
     NoStall {
-        /// The longest time without.
+        /// The maximum allowed gap.
         longest: Span,
     },
     /// Every write that was acknowledged so far can be read back.
     WritesReadable,
-    /// Every member has the same keys, with the same history.
+    /// All members have the same keys and revision history.
     SameData,
-    /// The user's own objects are as the user made them.
+    /// The objects that the user created are unmodified.
     OwnUntouched,
     /// One of the checks that end an unscripted scenario.
     Oracle { oracle: Oracle, within: Span },
@@ -172,7 +168,7 @@ pub enum Expectation {
 }
 
 impl Expectation {
-    /// The longest that it may be waited for.
+    /// Returns the maximum time that checking this expectation may take.
     #[must_use]
     pub fn longest(&self) -> Duration {
         match self {

@@ -1,9 +1,6 @@
-//! "Did you mean": the closest of some words.
-//!
-//! Owns: the distance between two words.
-//! Always holds: what is too far away is not offered.
+//! "Did you mean" suggestions based on edit distance.
 
-/// The closest of `candidates`, when it is close enough to be what was meant.
+/// Returns the candidate closest to `text`, if it is close enough to be a typo.
 #[must_use]
 pub fn nearest<'a>(text: &str, candidates: &[&'a str]) -> Option<&'a str> {
     let close = (text.chars().count() / 3).max(1);
@@ -11,7 +8,7 @@ pub fn nearest<'a>(text: &str, candidates: &[&'a str]) -> Option<&'a str> {
     ranked.filter(|(edits, _)| *edits <= close).min_by_key(|(edits, _)| *edits).map(|(_, it)| it)
 }
 
-/// Edits from one text to the other: insert, delete, replace, swap neighbours.
+/// Edit distance that counts insertions, deletions, substitutions and swaps of adjacent characters.
 fn distance(from: &str, to: &str) -> usize {
     let (from, to): (Vec<char>, Vec<char>) = (from.chars().collect(), to.chars().collect());
     let mut before_last = vec![0; to.len() + 1];

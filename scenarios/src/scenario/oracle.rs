@@ -1,10 +1,10 @@
-//! The expectations of unscripted scenarios. They hold whatever the user has done before.
+//! The expectations of unscripted scenarios, which must hold regardless of the user's earlier actions.
 
 use std::fmt;
 
 use crate::inputs::Yaml;
 
-/// An expectation of an unscripted scenario for the time when all faults are healed.
+/// An expectation that an unscripted scenario checks after all faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Oracle {
     /// All members agree and a new client can write, unless no copy of the data is left or a condition rejects the restore.

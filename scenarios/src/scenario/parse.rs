@@ -1,7 +1,4 @@
-//! From text to a scenario.
-//!
-//! Owns: the order of a file's parts, and the collection of every mistake in it.
-//! Always holds: either a whole scenario or at least one diagnostic; each names a line of the text.
+//! Parses scenario text. Returns either a complete scenario or every error found, each with its line.
 
 use simulator::kubernetes::control_plane::Reach;
 
@@ -16,10 +13,11 @@ use super::{
     words::{Word, words},
 };
 
-/// Reads a scenario.
+/// Parses a scenario.
 ///
 /// # Errors
-/// Every mistake in the text, in the order of its lines.
+///
+/// Returns all errors in the text, in line order.
 pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     let mut reader = Reader::new(story(text));
     for (index, line) in text.lines().enumerate() {
@@ -28,7 +26,7 @@ pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     reader.finish(text)
 }
 
-/// Reads one line of a step, without checking that it makes sense at its place.
+/// Parses one line of a step, without validating it against the preceding lines.
 pub(crate) fn instruction(line: &str) -> Option<Instruction> {
     match matching::read(&words(line).ok()?, Place::Step).ok()? {
         Statement::Do(action) => Some(Instruction::Do(action)),
@@ -37,13 +35,13 @@ pub(crate) fn instruction(line: &str) -> Option<Instruction> {
     }
 }
 
-/// The comment lines on top, without their `#`.
+/// Returns the leading comment lines without their `#`.
 fn story(text: &str) -> Vec<String> {
     let told = text.lines().map_while(|line| line.trim().strip_prefix('#'));
     told.map(|line| line.trim().to_owned()).collect()
 }
 
-/// `step: "create"` and `finally:` are what people write who have just written `traffic:`.
+/// Drops an optional colon after `step` or `finally`, which users add by analogy with `traffic:`.
 fn without_colon(mut words: Vec<Word>) -> Vec<Word> {
     let begins = |word: &Word| {
         let heads = ["step", "finally"];
@@ -84,7 +82,7 @@ struct Reader<'a> {
     surroundings: Surroundings,
     steps: Vec<Step>,
     finally: Vec<Expectation>,
-    /// Where each instruction stands, for the rules of the story.
+    /// Each instruction with its line number and text, for validating their order.
     told: Vec<(Instruction, usize, &'a str)>,
     step_lines: Vec<(usize, &'a str)>,
     diagnostics: Vec<Diagnostic>,
@@ -115,7 +113,7 @@ impl<'a> Reader<'a> {
             Ok(words) => without_colon(words),
             Err(open) => {
                 let text = match line.text.chars().nth(open.column - 1) {
-                    Some('{') => "this brace is never closed: a YAML mapping stands on one line",
+                    Some('{') => "this brace is never closed: a YAML mapping must fit on one line",
                     _ => "this quote is never closed",
                 };
                 let place = (line.number, open.column, open.length);
@@ -145,7 +143,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A heading with a mistake in it still begins its part: what follows is read as belonging there.
+    /// Enters the section that an invalid `step` or `finally` line starts, to avoid follow-up errors.
     fn follow_heading(&mut self, line: &Line<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();
@@ -160,12 +158,14 @@ impl<'a> Reader<'a> {
         match statement {
             Statement::Cluster(cluster) => {
                 if self.cluster.replace(cluster).is_some() {
-                    self.diagnostics.push(line.whole("a scenario has one `cluster` line"));
+                    self.diagnostics
+                        .push(line.whole("a scenario can have only one `cluster` line"));
                 }
             }
             Statement::Traffic(traffic) => {
                 if self.traffic.replace(traffic).is_some() {
-                    self.diagnostics.push(line.whole("a scenario has one `traffic:` line"));
+                    self.diagnostics
+                        .push(line.whole("a scenario can have only one `traffic:` line"));
                 }
             }
             Statement::Seed(seed) => self.run_as.seed = Some(seed),
@@ -174,7 +174,8 @@ impl<'a> Reader<'a> {
             Statement::VolumesIn(reach) => {
                 let known = std::mem::replace(&mut self.surroundings.places.volumes, reach);
                 if known != Reach::default() {
-                    self.diagnostics.push(line.whole("a scenario says once where volumes are"));
+                    self.diagnostics
+                        .push(line.whole("a scenario can set the volume topology only once"));
                 }
             }
             Statement::Unscripted => self.unscripted = true,
@@ -189,11 +190,11 @@ impl<'a> Reader<'a> {
                     self.diagnostics.push(line.whole(message));
                 }
             }
-            // Of what is done only objects of the user's own may stand there.
+            // The only actions allowed in the header are those that create user-owned objects.
             Statement::Do(Action::User(deed)) if self.place == Place::Heading => {
                 let Some(own) = deed.own() else { return };
                 if self.surroundings.own.contains(&own) {
-                    self.diagnostics.push(line.whole(format!("there is a {own} already")));
+                    self.diagnostics.push(line.whole(format!("a {own} already exists")));
                 }
                 self.surroundings.own.push(own);
             }
@@ -208,7 +209,7 @@ impl<'a> Reader<'a> {
 
     fn step(&mut self, title: String, line: &Line<'a>) {
         if self.steps.iter().any(|step| step.title == title) {
-            self.diagnostics.push(line.whole(format!("there is a step \"{title}\" already")));
+            self.diagnostics.push(line.whole(format!("a step named \"{title}\" already exists")));
         }
         self.place = Place::Step;
         self.steps.push(Step { title, instructions: Vec::new() });
@@ -241,7 +242,7 @@ impl<'a> Reader<'a> {
             for (instruction, number, text) in &self.told {
                 if let Err(why) = story.tell(instruction).and_then(|()| aims.tell(instruction)) {
                     self.diagnostics.push(Line { number: *number, text }.whole(why));
-                    break; // What follows would only repeat that the story went astray here.
+                    break; // Further errors would only be consequences of this one.
                 }
             }
         }
@@ -263,7 +264,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Parts that are missing. Silent while other lines are broken: the part may be among them.
+    /// Reports missing sections and empty steps. Skipped if other lines have errors, because the missing part may be
+    /// among them.
     fn check_parts(&mut self, text: &str) {
         if !self.diagnostics.is_empty() {
             return;
@@ -271,7 +273,7 @@ impl<'a> Reader<'a> {
         for (step, (number, text)) in self.steps.iter().zip(&self.step_lines) {
             if step.instructions.is_empty() {
                 let line = Line { number: *number, text };
-                self.diagnostics.push(line.whole("nothing is done or expected in this step"));
+                self.diagnostics.push(line.whole("this step has no actions or expectations"));
             }
         }
         let last = Line {

@@ -1,8 +1,6 @@
-//! From a scenario to text.
+//! Prints scenarios in canonical form. Only the leading comment is preserved.
 //!
-//! Owns: the canonical wording and layout.
-//! Always holds: parsing the text gives the same scenario back.
-//! Deliberately does not know: comments other than the story on top; they are for the file's reader.
+//! Invariants: parsing the output yields the same scenario.
 
 use std::fmt;
 
@@ -51,7 +49,7 @@ impl fmt::Display for Cluster {
             size,
             version,
             volumes,
-            // Lines of their own.
+            // These are printed on separate lines.
             tls: _,
             quota_follows: _,
         } = self;

@@ -1,24 +1,21 @@
-//! How a file is run where the command line does not say.
-//!
-//! Owns: what a failure needs to come again, and whether anybody knows of it.
-//! Always holds: a file that says nothing of this is run with the usual seed and the good operator.
+//! Run options in a scenario file: the seed, a planted bug and a known-failure marker. The command line overrides them.
 
 use std::fmt;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RunAs {
-    /// The root of all randomness.
+    /// The seed from which all randomness is derived.
     pub seed: Option<u64>,
-    /// The bug that the operator has.
+    /// Name of the planted bug to apply to the operator.
     pub planted: Option<String>,
-    /// Where it is written down that this fails.
+    /// The text of the `known to fail` line, which says where the failure is documented.
     pub known: Option<String>,
 }
 
-/// What is wrong with a file that passes, and says that it is known to fail.
+/// Returns the error message for a scenario that passes although it is marked as known to fail.
 #[must_use]
 pub fn fixed(known: &str) -> String {
-    format!("it passes, and its file says `known to fail: \"{known}\"`: take that line out")
+    format!("the scenario passes but is marked `known to fail: \"{known}\"`: remove that line")
 }
 
 impl fmt::Display for RunAs {

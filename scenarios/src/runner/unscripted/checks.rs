@@ -20,10 +20,10 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A dead end counts once it has lasted this long. The operator offers a recovery a minute after quorum is lost.
+/// Time a dead end must persist before it is accepted. The operator offers a recovery one minute after quorum loss.
 const DEAD_END_AFTER: Duration = Duration::from_secs(150);
 
-/// Reasons of the `Degraded` condition while no majority answers.
+/// Reasons of the `Degraded` condition that indicate a lost quorum.
 const WITHOUT_QUORUM: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
 /// The result of one poll.
@@ -31,7 +31,7 @@ enum Progress {
     Done,
     /// The part of the expectation that is not met yet.
     Waiting(String),
-    /// The expectation cannot come true, for a reason that the conditions give and that is not the operator's fault.
+    /// The expectation cannot be met, for a reason that the conditions report and that is not the operator's fault.
     DeadEnd(String),
 }
 
@@ -43,7 +43,7 @@ impl Run<'_> {
     ) -> Result<(), Stopped> {
         match oracle {
             _ if self.oracles.is_finished => {
-                self.skip(expectation, "the cluster is at a dead end");
+                self.skip(expectation, "the cluster is in an unrecoverable state");
                 Ok(())
             }
             _ if self.oracles.is_creation_rejected && self.seen().is_err() => {
@@ -73,7 +73,7 @@ impl Run<'_> {
                 Progress::DeadEnd(why)
                     if now >= *dead_end_since.get_or_insert(now) + DEAD_END_AFTER =>
                 {
-                    self.skip(expectation, &format!("the cluster is at a dead end: {why}"));
+                    self.skip(expectation, &format!("the cluster cannot make progress: {why}"));
                     self.oracles.is_finished = true;
                     return Ok(());
                 }
@@ -140,7 +140,7 @@ impl Run<'_> {
         };
         if is_rejected {
             return Some(Progress::DeadEnd(format!(
-                "the source of its data is rejected ({reason})"
+                "its restore, join or volume source was rejected ({reason})"
             )));
         }
         let has_external_copy = look.others.iter().any(|pod| pod.member.is_some());
@@ -149,7 +149,7 @@ impl Run<'_> {
             && advice::names_step(resource, "stop the external members")
         {
             return Some(Progress::DeadEnd(
-                "the conditions name manual steps for external members".to_owned(),
+                "the conditions require manual steps on external members".to_owned(),
             ));
         }
         if !oracles.is_damaged || self.has_backup() || !WITHOUT_QUORUM.contains(&reason) {
@@ -158,15 +158,15 @@ impl Run<'_> {
         self.without_usable_copy(look, resource).map(Progress::DeadEnd)
     }
 
-    /// Why the simulated user cannot recover from the members' volumes, if that is so.
+    /// Returns why the simulated user cannot recover from the members' volumes, or `None` if recovery is possible.
     ///
-    /// Simulated volumes have no database file to restore. So if only learners have data, the run ends once the advice names
-    /// a claim and a data directory that really hold such a copy.
+    /// Simulated volumes have no database file to restore. If only learners have data, the run ends once the advice
+    /// names a PVC and data directory that really hold a copy.
     fn without_usable_copy(&self, look: &Observation, resource: &Resource) -> Option<String> {
         let lasting = look.pods.iter().filter(|pod| !pod.volume_going);
         let copies: Vec<_> = lasting.filter(|pod| self.user.has_data(pod)).collect();
         if copies.is_empty() {
-            return Some("no volume and no backup has its data".to_owned());
+            return Some("no volume or backup holds its data".to_owned());
         }
         let recorded = || self.oracles.object["status"]["members"].as_array().into_iter().flatten();
         let only_learners = copies.iter().all(|pod| match &pod.member {
@@ -178,7 +178,7 @@ impl Run<'_> {
             only_learners && members.any(|id| advice::names_database(resource, &pod.name, id))
         })?;
         Some(format!(
-            "the conditions name the copy of the learner {}, which the simulator cannot restore",
+            "the conditions point to the data of learner {}, which the simulator cannot restore",
             named.name
         ))
     }
@@ -194,7 +194,8 @@ impl Run<'_> {
                 }
                 (None, Ok(())) if is_ready => Progress::Done,
                 (None, _) if awaits_impossible_backup(&run.oracles.object) => Progress::DeadEnd(
-                    "its version change needs a backup, and the simulator has no such store"
+                    "its version change needs a backup, and the simulator does not provide the \
+                     configured store"
                         .to_owned(),
                 ),
                 (None, Err(missing)) if is_ready => {
@@ -208,7 +209,7 @@ impl Run<'_> {
 
     async fn backup_succeeds(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
         if !TABLE.has_reachable_store(&self.oracles.object["spec"]) {
-            self.skip(expectation, "the spec names no store that the simulator has");
+            self.skip(expectation, "the spec has no backup store that the simulator provides");
             return Ok(());
         }
         let name = format!("check-{}", self.user.elapsed().as_millis());
@@ -266,7 +267,7 @@ impl Run<'_> {
         self.patiently(async |user, _| user.apply(&name, &manifest).await).await?;
         self.poll(expectation, async |run| {
             let new = run.patiently(async |user, _| user.cluster_object(&name).await).await?;
-            // These are the scheduler's words.
+            // This matches the scheduler's error text.
             if new
                 .as_ref()
                 .is_some_and(|it| it["status"]["conditions"].to_string().contains(" Insufficient "))
@@ -289,25 +290,25 @@ impl Run<'_> {
     }
 }
 
-/// The minor release in the spec and the one in the status.
+/// Returns the etcd `(major, minor)` versions in the spec and in the status.
 fn wanted_and_running(object: &Value) -> Option<((u16, u16), (u16, u16))> {
     let minor = |part: &str| object[part]["version"].as_str().and_then(release);
     minor("spec").zip(minor("status"))
 }
 
-/// Whether the spec asks for an upgrade that the operator refuses, so that the cluster stays on its release.
+/// Whether the spec requests an upgrade that skips a minor version, which the operator rejects.
 fn skips_a_minor_release(object: &Value) -> bool {
     wanted_and_running(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
-/// Whether the cluster is to change its minor release, and its backup store is one that no backup reaches.
+/// Whether a minor version change is waiting for a backup to an unreachable store.
 fn awaits_impossible_backup(object: &Value) -> bool {
     object["spec"]["backup"]["store"].is_object()
         && !TABLE.has_reachable_store(&object["spec"])
         && wanted_and_running(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
-/// Names the state by its condition reason, which is the same in every run that is stuck for the same cause.
+/// Describes a stuck operator by its condition reason, so that runs with the same cause are grouped together.
 fn stuck(resource: &Resource) -> Progress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));

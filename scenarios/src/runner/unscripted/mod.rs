@@ -1,8 +1,8 @@
 //! Runs unscripted scenarios: actions may overlap in any way, and the [oracles](crate::oracles) check the result.
 //!
-//! An action that is impossible at its moment is skipped. Clients keep running through quorum loss. Their history ends only
-//! when the user makes a request that may lose writes, and a new one starts when that request is closed. The ledger client
-//! covers the time in between.
+//! An action that is impossible in the current state is skipped. Clients keep running through quorum loss. Their
+//! history ends only when the user makes a request that may lose writes, and a new one starts when that request is
+//! closed. The ledger client covers the time in between.
 
 mod checks;
 mod requests;
@@ -29,7 +29,7 @@ use crate::{
 };
 
 impl Run<'_> {
-    /// Has the user do something, or skips it if the cluster's state does not allow it.
+    /// Performs a user action, or skips it if the cluster's state does not allow it.
     pub(super) async fn try_deed(&mut self, deed: &Deed) -> Result<(), Stopped> {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
         self.user.require_simulated_kubernetes("run an unscripted scenario")?;
@@ -59,7 +59,7 @@ impl Run<'_> {
         self.look().await
     }
 
-    /// Does something that Kubernetes or etcd may refuse in the cluster's current state. Returns whether it was done.
+    /// Runs `act`, and skips `line` if Kubernetes or etcd rejects it. Returns whether it succeeded.
     async fn attempt(
         &mut self,
         line: &impl ToString,
@@ -78,7 +78,7 @@ impl Run<'_> {
         Ok(refused.is_none())
     }
 
-    /// Passes an observation to the oracles, and returns what they find.
+    /// Passes an observation to the oracles, and returns the violations that they find.
     pub(super) async fn ask_oracles(
         &mut self,
         look: &Observation,
@@ -91,14 +91,14 @@ impl Run<'_> {
         let is_serving = self.oracles.is_serving(look.at);
         let is_there = look.resource.is_some() || !look.others.is_empty();
         if is_serving && is_there && self.traffic.is_none() && !self.oracles.requests.any_open() {
-            // After a quorum recovery, etcd gives out the revisions of lost writes a second time.
+            // After a quorum recovery, etcd reuses the revisions of lost writes.
             self.told = 0;
             self.start_traffic_anew();
         }
         Ok(violations)
     }
 
-    /// Runs the recommended command that is due, if there is one.
+    /// Runs the command that a status condition recommends, if the simulated user's reaction delay has passed.
     pub(super) async fn follow_advice(&mut self) -> Result<(), Stopped> {
         let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
             return Ok(());
@@ -128,7 +128,7 @@ impl Run<'_> {
         }
     }
 
-    /// Whether a condition recommends this at the moment.
+    /// Whether a status condition currently recommends `command`.
     fn is_advised(&self, command: &Advice) -> bool {
         let resource = self.last.iter().flat_map(|look| &look.resource);
         resource.flat_map(advice::in_conditions).any(|it| it == *command)
@@ -154,7 +154,7 @@ impl Run<'_> {
         self.oracles.note_damage();
     }
 
-    /// Tells the oracles about a fault that is about to be injected.
+    /// Notifies the oracles of a fault that is about to be injected.
     pub(super) fn before_fault(&mut self, fault: &Fault) {
         let row = fault.row();
         if row.destroys_data {

@@ -1,4 +1,5 @@
-//! Recognizes the user's requests that may lose writes, and works out the revision that each has to reach.
+//! Recognises user requests that may lose writes, such as restores, and computes the minimum revision that each must
+//! preserve.
 
 use operator::identity::{RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION};
 use serde_json::Value;
@@ -10,7 +11,8 @@ use crate::oracles::{
 };
 
 impl Run<'_> {
-    /// Sets an annotation. `is_advised` says that a condition recommends exactly this at this moment.
+    /// Sets an annotation on the EtcdCluster. `is_advised` is true if a status condition currently recommends this
+    /// exact command.
     pub(super) async fn annotate(
         &mut self,
         key: &str,
@@ -18,7 +20,8 @@ impl Run<'_> {
         is_advised: bool,
     ) -> Result<(), Stopped> {
         let request = match key {
-            // Advice has to consider the store. A user who approves a recovery unasked gets what the members have.
+            // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
+            // data.
             RECOVERY_ANNOTATION if !is_advised => Some((Kind::QuorumRecovery, self.on_members())),
             RECOVERY_ANNOTATION => Some((Kind::QuorumRecovery, self.surviving_writes())),
             RESTORE_ANNOTATION if is_advised => Some((Kind::Restore, self.surviving_writes())),
@@ -51,7 +54,7 @@ impl Run<'_> {
         self.oracles.requests.open(request);
     }
 
-    /// Opens a request for the cluster that the user has just created, if it replaces an earlier one.
+    /// Opens a request that may lose writes if the user has just recreated a deleted cluster.
     pub(super) async fn request_new_cluster(&mut self) -> Result<(), Stopped> {
         if self.deleted.is_none() {
             return Ok(());
@@ -81,7 +84,7 @@ impl Run<'_> {
         store::stored(&self.user.store_objects(), &self.oracles.lineage)
     }
 
-    /// The highest revision in the store or on a voting member that answers.
+    /// Returns the highest revision in the backup store or on a responsive voter.
     fn surviving_writes(&self) -> Option<Floor> {
         let because = "the backup store had every write up to revision";
         let stored = self.stored().map(|it| Floor { revision: it.restorable, because });
@@ -89,7 +92,7 @@ impl Run<'_> {
     }
 
     fn on_members(&self) -> Option<Floor> {
-        // While a fault lasts, the operator may not reach a member that the user reaches.
+        // During a fault, the operator may be unable to reach a member that the user can reach.
         let look = self
             .last
             .as_ref()
@@ -117,13 +120,14 @@ impl Run<'_> {
         Ok(self.chosen_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
-    /// After a quorum recovery one revision can stand for two different states, so it is no floor.
+    /// Returns the requested revision as the minimum to preserve, or `None` after a quorum recovery, which makes
+    /// revisions ambiguous.
     fn chosen_revision(&self, revision: Option<i64>) -> Option<Floor> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(Floor { revision, because: "the user asked for revision" })
     }
 
-    /// Every write, if the volumes are those of the cluster that served last and none of them was damaged.
+    /// Returns the last acknowledged revision, if `uid` is the cluster that served last and its volumes are undamaged.
     fn retained_writes(&self, uid: &str) -> Option<Floor> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;

@@ -17,7 +17,7 @@ use crate::oracles::{
 /// The cluster counts as serving for this long after the ledger client sent a write that was acknowledged.
 const RECENT_WRITE: Duration = Duration::from_secs(3);
 
-/// The documented time in which a blocked restore may still start.
+/// The documented period in which a blocked restore may still start.
 const BLOCKED_RESTORE_GRACE: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
@@ -28,17 +28,17 @@ pub(in crate::runner) struct Oracles {
     pub(super) spec: SpecOracle,
     /// The EtcdCluster at the last observation; `null` while there is none.
     pub(super) object: Arc<Value>,
-    /// The last lineage that a status showed.
+    /// The cluster's UID, cluster ID and recovery count, as last shown in its status.
     pub(super) lineage: Lineage,
     /// Whether a fault or the user has destroyed data since all members last agreed.
     pub(super) is_damaged: bool,
-    /// Whether a fault has removed an object from the backup store for good.
+    /// Whether a fault has permanently removed an object from the backup store.
     pub(super) has_lost_backup: bool,
-    /// Whether the store had what the last restore asked for, so that the restore has to succeed.
+    /// Whether the backup store held the last restore's target, so that the restore must succeed.
     pub(super) is_restore_possible: bool,
-    /// When the restore that is blocked now starts to count as rejected.
+    /// When the currently blocked restore starts to count as rejected.
     restore_deadline: Option<Duration>,
-    /// The newest minor release of etcd that a member has run. An older one cannot read its backups.
+    /// The newest etcd minor version that any member has run. Older versions cannot read its backups.
     pub(super) newest_release: Option<(u16, u16)>,
     /// The cluster has reached an end state that is correct, but in which the remaining expectations do not apply.
     pub(super) is_finished: bool,
@@ -47,7 +47,7 @@ pub(in crate::runner) struct Oracles {
 }
 
 impl Oracles {
-    /// When the last acknowledged write of the ledger was sent.
+    /// When the ledger client sent its last acknowledged write.
     pub(super) fn last_write(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
@@ -62,8 +62,8 @@ impl Oracles {
         self.last_write().is_some_and(|at| at + RECENT_WRITE > now)
     }
 
-    /// Whether the restore must not start any more. A blocked request may start once the user has fixed its problem, but
-    /// only for a short time, and never if its target was in the future.
+    /// Whether the requested restore must no longer start. A blocked restore may still start within a grace period,
+    /// unless its target was in the future.
     fn rejects_restore(&mut self, look: &Observation, now: Timestamp) -> bool {
         let reason = look.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {
@@ -80,7 +80,7 @@ impl Oracles {
         look.at >= *self.restore_deadline.get_or_insert(look.at + grace)
     }
 
-    /// Checks an observation. `now` is its wall-clock time.
+    /// Checks an observation and returns any violations. `now` is its wall-clock time.
     pub(super) fn judge(
         &mut self,
         look: &Observation,
@@ -120,7 +120,8 @@ impl Oracles {
     }
 }
 
-/// The lineage in the status of `object`, which follows `before`.
+/// Reads the cluster's identity from the status of `object`. `before` is the previous identity, used to timestamp a
+/// change.
 fn lineage(object: &Value, before: &Lineage, now: Timestamp) -> Option<Lineage> {
     let mut lineage = Lineage {
         uid: object["metadata"]["uid"].as_str()?.to_owned(),
@@ -134,7 +135,7 @@ fn lineage(object: &Value, before: &Lineage, now: Timestamp) -> Option<Lineage> 
     Some(lineage)
 }
 
-/// The major and minor number of a version of etcd.
+/// Parses the major and minor numbers of an etcd version.
 pub(super) fn release(version: &str) -> Option<(u16, u16)> {
     let mut numbers = version.split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))

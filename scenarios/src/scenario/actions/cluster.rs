@@ -1,4 +1,4 @@
-//! The cluster from its creation to its deletion, and its spec.
+//! Actions that create, edit and delete the cluster.
 
 use serde_json::json;
 
@@ -30,7 +30,8 @@ pub static CREATE: Row = Row {
 
 pub static CREATE_AGAIN: Row = Row {
     words: "create the cluster again from its manifest",
-    meaning: "the manifest with which it was created last is applied once more, with the backup that it names, if it does",
+    meaning: "the user reapplies the manifest that last created the cluster, including any backup \
+         that it restores from",
     tell: |story, _| {
         let is_first = story.is_absent().is_ok() && !story.was_created();
         if is_first { story.exists().map(drop) } else { story.create() }
@@ -44,9 +45,9 @@ pub static SCALE: Row = Row {
     words: "scale to <size>",
     meaning: "the user sets the number of members",
     tell: |story, it| match story.exists()? {
-        now if now == it.number() => Err(format!("the cluster is wanted at size {now} already")),
+        now if now == it.number() => Err(format!("the desired cluster size is already {now}")),
         now => {
-            // Those who have gone on without it are the hosts then.
+            // Scaling up from zero rejoins the external members, which kept running.
             story.guest |= now == 0 && story.elsewhere > Some(0);
             story.resize(it.number());
             Ok(())
@@ -59,7 +60,7 @@ pub static SCALE: Row = Row {
 
 pub static UPGRADE: Row = Row {
     words: "upgrade to <version>",
-    meaning: "the user sets the version of etcd",
+    meaning: "the user sets the etcd version",
     tell: |story, it| {
         story.exists()?;
         story.version = it.version().unwrap_or(story.version);
@@ -109,14 +110,14 @@ pub static MISSING_IMAGE: Row = Row {
 
 pub static RIGHT_IMAGE: Row = Row {
     words: "use the right image again",
-    meaning: "the user takes that back",
+    meaning: "the user reverts to a valid image",
     act: |user, cluster, it| Box::pin(user.change(cluster, it, json!({"image": user.image()}))),
     ..USUAL
 };
 
 pub static REQUIRE_TLS: Row = Row {
     words: "serve clients over TLS alone",
-    meaning: "the user switches TLS on, and who comes without it is refused",
+    meaning: "the user sets TLS mode Required, so plaintext clients are rejected",
     act: |user, cluster, it| {
         Box::pin(user.change(cluster, it, json!({"tls": {"mode": "Required"}})))
     },
@@ -125,7 +126,7 @@ pub static REQUIRE_TLS: Row = Row {
 
 pub static PREFER_TLS: Row = Row {
     words: "serve clients over TLS as well",
-    meaning: "the user switches TLS on or off for some clients, and the others go on as before",
+    meaning: "the user sets TLS mode Preferred, so both TLS and plaintext clients are served",
     act: |user, cluster, it| {
         Box::pin(user.change(cluster, it, json!({"tls": {"mode": "Preferred"}})))
     },
@@ -134,7 +135,7 @@ pub static PREFER_TLS: Row = Row {
 
 pub static DISABLE_TLS: Row = Row {
     words: "serve clients without TLS",
-    meaning: "the user switches TLS off",
+    meaning: "the user disables TLS",
     act: |user, cluster, it| {
         Box::pin(user.change(cluster, it, json!({"tls": {"mode": "Disabled"}})))
     },
@@ -143,7 +144,7 @@ pub static DISABLE_TLS: Row = Row {
 
 pub static DELETE: Row = Row {
     words: "delete the cluster",
-    meaning: "the user deletes the cluster; clients stop before",
+    meaning: "the clients stop, then the user deletes the cluster",
     tell: |story, _| {
         story.exists()?;
         story.size = None;

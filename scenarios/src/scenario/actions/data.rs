@@ -1,4 +1,4 @@
-//! Backups, what clients fill the database with, and a quorum that is lost.
+//! Actions for backups, restores, database size and quorum recovery.
 
 use super::{Data, Row, USUAL};
 use crate::scenario::{schedule, story::Moment};
@@ -21,7 +21,7 @@ pub(super) static ROWS: &[&Row] = &[
 
 pub static BACK_UP: Row = Row {
     words: "back up the cluster",
-    meaning: "a client writes down what is to be in the backup, and the user asks for one, on a volume of their own",
+    meaning: "the user records the expected contents, then requests a backup to a PVC",
     tell: |story, _| {
         story.exists()?;
         story.backed_up = true;
@@ -33,14 +33,15 @@ pub static BACK_UP: Row = Row {
 
 pub static SCHEDULE: Row = Row {
     words: "schedule backups and drills every <duration>",
-    meaning: "the user has the cluster backed up on schedule, and the latest backup restored and compared as often",
+    meaning: "the user schedules backups and drills (restore tests of the latest backup) at this \
+         interval",
     tell: |story, it| {
         story.exists()?;
         story.has_drills = true;
         schedule(it.span()).map(drop)
     },
     act: |user, cluster, it| {
-        // The file was refused where no schedule is like that.
+        // The parser has already rejected intervals that have no cron schedule.
         Box::pin(user.schedule_backups(cluster, schedule(it.span()).unwrap_or_default()))
     },
     ..USUAL
@@ -48,7 +49,7 @@ pub static SCHEDULE: Row = Row {
 
 pub static RESTORE: Row = Row {
     words: "create the cluster from its backup",
-    meaning: "the user creates the cluster again, as the heading says, with the data of its last backup",
+    meaning: "the user recreates the cluster from its last backup, with the spec in the scenario header",
     tell: |story, _| {
         story.is_absent()?;
         story.has_a_backup()?;
@@ -61,7 +62,8 @@ pub static RESTORE: Row = Row {
 
 pub static GO_BACK: Row = Row {
     words: "restore the cluster in place",
-    meaning: "the user has the last backup take the place of what the cluster has; clients stop until it is restored",
+    meaning: "the user restores the last backup into the existing cluster; clients stop until the \
+         restore completes",
     tell: |story, _| {
         if story.exists()? == 0 {
             return Err("the cluster is stopped at this point: scale it up first".to_owned());
@@ -77,12 +79,15 @@ pub static GO_BACK: Row = Row {
 
 pub static STORE_WRITES: Row = Row {
     words: "store every write within <duration>",
-    meaning: "the user has the cluster followed: each write is in the store of its backups within so long, from 1s to 5m",
+    meaning: "the user enables continuous backup: each write reaches the backup store within this \
+         time (1s to 5m)",
     tell: |story, it| {
         story.exists()?;
         let seconds = it.span().duration().as_secs();
         let is_taken = (1..=300).contains(&seconds);
-        is_taken.then_some(()).ok_or_else(|| "it takes from 1s to 5m".to_owned())?;
+        is_taken
+            .then_some(())
+            .ok_or_else(|| "the duration must be between 1s and 5m".to_owned())?;
         story.moment = story.moment.max(Some(Moment::Followed));
         Ok(())
     },
@@ -92,12 +97,13 @@ pub static STORE_WRITES: Row = Row {
 
 pub static NOTE_MOMENT: Row = Row {
     words: "note what the cluster has",
-    meaning: "the user remembers every key, with its value, versions and lease, and the revision",
+    meaning: "the user records a restore target: the current revision and every key with its value, \
+         versions and lease",
     tell: |story, _| {
         story.exists()?;
         story
             .moment
-            .ok_or("nobody follows the cluster: `store every write within 5s` comes first")?;
+            .ok_or("continuous backup is not enabled: add `store every write within 5s` first")?;
         story.moment = Some(Moment::Noted);
         Ok(())
     },
@@ -107,7 +113,8 @@ pub static NOTE_MOMENT: Row = Row {
 
 pub static UNDO: Row = Row {
     words: "restore the cluster to what was noted",
-    meaning: "somebody deletes every key and compacts the history; the user has the cluster go back to the noted revision",
+    meaning: "all keys are deleted and compacted, then the user restores the cluster to the recorded \
+         revision",
     tell: |story, _| {
         if story.exists()? == 0 {
             return Err("the cluster is stopped at this point: scale it up first".to_owned());
@@ -123,7 +130,8 @@ pub static UNDO: Row = Row {
 
 pub static RETURN: Row = Row {
     words: "create the cluster from all that was stored",
-    meaning: "the user creates the cluster again, as the heading says, with the last write that is in the store",
+    meaning: "the user recreates the cluster from the latest write in the backup store, with the \
+         spec in the scenario header",
     tell: |story, _| {
         story.is_absent()?;
         story.has_a_moment()?;
@@ -140,14 +148,14 @@ pub static RETURN: Row = Row {
 pub static APPROVE: Row = Row {
     words: "give the word that the status asks for",
     also: Some("approve the recovery"),
-    meaning: "the user follows the advice of a cluster that lost its quorum for good",
+    meaning: "the user approves the recovery that the status recommends after a permanent quorum loss",
     act: |user, cluster, _| Box::pin(user.approve(&cluster.name)),
     ..USUAL
 };
 
 static NOTE_APPROVAL: Row = Row {
     words: "note the word that the status asks for",
-    meaning: "the user keeps it for later: whether to accept a loss is talked over first",
+    meaning: "the user saves the approval command from the status without running it yet",
     tell: |story, _| {
         story.exists()?;
         story.noted = true;
@@ -159,11 +167,11 @@ static NOTE_APPROVAL: Row = Row {
 
 static APPROVE_AS_NOTED: Row = Row {
     words: "give the word that was noted",
-    meaning: "the user gives it now, whether it is still asked for or not",
+    meaning: "the user runs the saved approval command, even if the status no longer asks for it",
     tell: |story, _| {
         story.exists()?;
-        let first = "`note the word that the status asks for` comes first";
-        let why = || format!("no word was noted before this point: {first}");
+        let first = "add `note the word that the status asks for` first";
+        let why = || format!("no approval was saved before this point: {first}");
         story.noted.then_some(()).ok_or_else(why)
     },
     act: |user, cluster, _| Box::pin(user.approve_as_noted(&cluster.name)),
@@ -172,14 +180,14 @@ static APPROVE_AS_NOTED: Row = Row {
 
 pub static FILL: Row = Row {
     words: "fill the database with <mebibytes> MiB",
-    meaning: "clients write so much; whoever joins or was away for long has to copy it",
+    meaning: "clients write this much data, which a new or lagging member must then copy",
     act: |user, cluster, it| Box::pin(user.fill(&cluster.name, it.number())),
     ..USUAL
 };
 
 pub static EMPTY: Row = Row {
     words: "delete what fills the database",
-    meaning: "clients delete what they have filled it with, and compact it; its file keeps its size",
+    meaning: "clients delete and compact the filler data; the database file keeps its size",
     act: |user, cluster, _| Box::pin(user.empty(&cluster.name)),
     ..USUAL
 };

@@ -1,4 +1,5 @@
-//! Actions that work for any spec field, annotation or manifest, and the user's reaction to advice in the conditions.
+//! Actions for arbitrary spec fields, annotations and manifests, and for following the commands that status conditions
+//! recommend.
 
 use serde_json::Value;
 
@@ -24,7 +25,7 @@ pub(super) static ROWS: &[&Row] = &[
 
 pub(crate) static CREATE_WITH: Row = Row {
     words: "create the cluster with <yaml>",
-    meaning: "the user applies the heading's manifest, with this merged into its spec",
+    meaning: "the user creates the cluster in the scenario header, with this YAML merged into its spec",
     tell: |story, it| {
         story.create()?;
         story.guest |= document::get(it.yaml().value(), "bootstrap.join").is_some();
@@ -48,14 +49,15 @@ fn check_patch(story: &mut Story, deed: &Deed) -> Result<(), String> {
     story.exists()?;
     if deed.yaml().value().get("spec").is_some() {
         return Err(
-            "the mapping is the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`".to_owned()
+            "the YAML is applied to the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`"
+                .to_owned(),
         );
     }
     resize(story, deed.yaml().value());
     Ok(())
 }
 
-/// Keeps track of the size, which `expect N members` is checked against.
+/// Tracks the size in `spec`, against which `expect N members` is validated.
 fn resize(story: &mut Story, spec: &Value) {
     let size = spec["size"].as_u64().and_then(|it| u32::try_from(it).ok());
     if let Some(size) = size.filter(|it| *it <= MAX_SIZE) {
@@ -86,7 +88,7 @@ pub(crate) static ANNOTATE_POD: Row = Row {
 
 pub(crate) static REMOVE_ANNOTATION: Row = Row {
     words: "remove the annotation <key>",
-    meaning: "the user removes it from the EtcdCluster, if it is there",
+    meaning: "the user removes this annotation from the EtcdCluster, if present",
     act: |user, cluster, it| Box::pin(user.annotate(&cluster.name, it.key(), None)),
     ..USUAL
 };
@@ -109,7 +111,7 @@ fn check_manifest(story: &mut Story, deed: &Deed) -> Result<(), String> {
     }
     let mut names = ["metadata.name", "metadata.namespace"].into_iter().filter_map(text);
     if let Some(name) = names.find(|it| it.is_empty() || it.contains(['/', '?', '#', '%', ' '])) {
-        return Err(format!("`{name}` is not the name of a Kubernetes object"));
+        return Err(format!("`{name}` is not a valid Kubernetes object name"));
     }
     if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(story.name()) {
         story.exists()?;
@@ -118,7 +120,8 @@ fn check_manifest(story: &mut Story, deed: &Deed) -> Result<(), String> {
     Ok(())
 }
 
-/// Advice can lose data at any moment, and only the oracles of an unscripted scenario can check that.
+/// Defaults for advice actions, which require an unscripted scenario: following advice can lose data at any time, and
+/// only the oracles can check that.
 const ABOUT_ADVICE: Row = Row { tell: |story, _| story.is_unscripted(), ..USUAL };
 
 pub(crate) static FOLLOW_ADVICE: Row = Row {
@@ -133,7 +136,7 @@ pub(crate) static FOLLOW_ADVICE: Row = Row {
 
 pub(crate) static FOLLOW_URGENT_ADVICE: Row = Row {
     words: "follow urgent advice after <duration>",
-    meaning: "the same, but the user approves no maintenance",
+    meaning: "like `follow all advice`, but the user does not approve maintenance",
     act: |user, _, it| {
         let policy = Policy { delay: it.span().duration(), approves_maintenance: false };
         Box::pin(user.react_to_advice(move |reader| reader.set_policy(Some(policy))))
@@ -143,14 +146,14 @@ pub(crate) static FOLLOW_URGENT_ADVICE: Row = Row {
 
 pub(crate) static IGNORE_ADVICE: Row = Row {
     words: "ignore all advice",
-    meaning: "from now on the user runs no recommended command, as at the start",
+    meaning: "from now on the user runs no recommended commands (the default)",
     act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.set_policy(None))),
     ..ABOUT_ADVICE
 };
 
 pub(crate) static REPEAT_ADVICE: Row = Row {
     words: "rerun the last advised command",
-    meaning: "the user runs it a second time, whether a condition still recommends it or not",
+    meaning: "the user repeats the last recommended command, even if no condition recommends it any more",
     act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.repeat_last())),
     ..ABOUT_ADVICE
 };

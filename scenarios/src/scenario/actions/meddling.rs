@@ -1,6 +1,4 @@
-//! What people do by hand to what the operator looks after, and what other people's tools and rules do.
-//!
-//! Always holds: they know of neither the operator nor its ways.
+//! Changes that people or other tools make to the operator's objects, without regard for the operator.
 
 use serde_json::json;
 
@@ -16,7 +14,7 @@ pub(super) static ROWS: &[&Row] = &[
     &OWN_SERVICE,
     &Row {
         words: "set the StatefulSet to <size> replicas by hand",
-        meaning: "what people do who do not know of the resource",
+        meaning: "the user scales the StatefulSet directly, bypassing the EtcdCluster",
         act: |user, cluster, it| {
             let replicas = json!({"spec": {"replicas": it.number()}});
             Box::pin(user.edit(cluster, it, STATEFUL_SETS, Some(replicas)))
@@ -25,19 +23,19 @@ pub(super) static ROWS: &[&Row] = &[
     },
     &Row {
         words: "delete the StatefulSet by hand",
-        meaning: "it is deleted, and its pods with it",
+        meaning: "the user deletes the StatefulSet and its pods",
         act: |user, cluster, it| Box::pin(user.edit(cluster, it, STATEFUL_SETS, None)),
         ..USUAL
     },
     &Row {
         words: "delete the ConfigMap by hand",
-        meaning: "the members' configuration is gone",
+        meaning: "the user deletes the members' configuration",
         act: |user, cluster, it| Box::pin(user.edit(cluster, it, CONFIG_MAPS, None)),
         ..USUAL
     },
     &Row {
         words: "empty the ConfigMap by hand",
-        meaning: "the members' configuration says nothing",
+        meaning: "the user removes all data from the members' ConfigMap",
         act: |user, cluster, it| {
             Box::pin(user.edit(cluster, it, CONFIG_MAPS, Some(json!({"data": null}))))
         },
@@ -45,20 +43,20 @@ pub(super) static ROWS: &[&Row] = &[
     },
     &Row {
         words: "delete the Services by hand",
-        meaning: "names of members and of the cluster stop resolving",
+        meaning: "the user deletes the Services, so member and cluster DNS names stop resolving",
         act: |user, cluster, it| Box::pin(user.edit(cluster, it, SERVICES, None)),
         ..USUAL
     },
     &Row {
         words: "delete the disruption budget by hand",
-        meaning: "a drain may take as many members as it likes",
+        meaning: "the user deletes the PodDisruptionBudget, so a drain can evict any number of members",
         act: |user, cluster, it| Box::pin(user.edit(cluster, it, BUDGETS, None)),
         ..USUAL
     },
     &DELETE_AUTHORITY,
     &Row {
         words: "delete the Secrets by hand",
-        meaning: "the cluster's certificates are gone, and the keys of those who have signed them",
+        meaning: "the user deletes the cluster's certificates and CA keys",
         act: |user, cluster, it| Box::pin(user.edit(cluster, it, SECRETS, None)),
         ..USUAL
     },
@@ -67,14 +65,15 @@ pub(super) static ROWS: &[&Row] = &[
 
 pub static DELETE_AUTHORITY: Row = Row {
     words: "delete the Secret of the certificate authority",
-    meaning: "the user wants another authority, since somebody may know the key of this one",
+    meaning: "the user forces a new CA, for example because its key was compromised",
     act: |user, cluster, _| Box::pin(user.delete_authority(&cluster.name)),
     ..super::others::OF_AN_ISSUER
 };
 
 pub static REAPPLY: Row = Row {
     words: "apply the first manifest by force",
-    meaning: "GitOps, or `kubectl apply --force`: what is refused as invalid is made anew",
+    meaning: "GitOps or `kubectl apply --force` reapplies the original manifest, and recreates the \
+         object if the update is rejected",
     tell: |story, _| {
         story.exists()?;
         story.be_as_first();
@@ -87,14 +86,16 @@ pub static REAPPLY: Row = Row {
 
 pub static APPLY_MISTAKE: Row = Row {
     words: "apply a manifest with a mistake by force",
-    meaning: "GitOps once more, with a version that nobody would write so: a refusal ends in delete and create",
+    meaning: "GitOps force-applies a manifest with an invalid version, and recreates the object if \
+         the update is rejected",
     act: |user, cluster, _| Box::pin(user.apply_mistake(&cluster.name)),
     ..USUAL
 };
 
 pub static COPY_BACKUPS: Row = Row {
     words: "copy the EtcdBackups back without their status",
-    meaning: "a namespace comes back from a backup of its objects, or moves by `kubectl get -o yaml`",
+    meaning: "the EtcdBackups are recreated without status, as after a namespace restore or a copy \
+         with `kubectl get -o yaml`",
     tell: |story, _| story.has_a_backup(),
     act: |user, _, _| Box::pin(user.copy_backups()),
     ..USUAL
@@ -102,11 +103,11 @@ pub static COPY_BACKUPS: Row = Row {
 
 pub static FIT_PODS: Row = Row {
     words: "allow no more pods than the cluster has members",
-    meaning: "an administrator makes a ResourceQuota that just fits what runs",
+    meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
     tell: |story, _| {
         story.exists()?;
         if story.fits {
-            return Err("the pods are limited already at this point".to_owned());
+            return Err("a pod quota already exists at this point".to_owned());
         }
         story.fits = true;
         Ok(())
@@ -117,11 +118,11 @@ pub static FIT_PODS: Row = Row {
 
 pub static ALLOW_PODS: Row = Row {
     words: "allow more pods again",
-    meaning: "the administrator takes that back",
+    meaning: "the administrator removes the pod quota",
     tell: |story, _| {
         if !story.fits {
             let first = FIT_PODS.words;
-            return Err(format!("nobody limits the pods at this point: `{first}` comes first"));
+            return Err(format!("there is no pod quota at this point: add `{first}` first"));
         }
         story.fits = false;
         Ok(())
@@ -132,15 +133,15 @@ pub static ALLOW_PODS: Row = Row {
 
 pub static OWN_SERVICE: Row = Row {
     words: "lead clients to the pods by a label of their own",
-    meaning: "the user makes a Service for clients outside, and gives the pods a label for it",
+    meaning: "the user creates a Service for external clients and adds its selector label to the pods",
     act: |user, cluster, _| Box::pin(user.lead_by_label(&cluster.name)),
     ..USUAL
 };
 
-/// They stay, terminating, for as long as pods use them.
+/// Deletes all member PVCs. They stay in `Terminating` while pods use them.
 pub static DELETE_CLAIMS: Row = Row {
     words: "delete all volume claims",
-    meaning: "somebody deletes them under living pods; they go when the pods do",
+    meaning: "the user deletes the PVCs of running pods; each PVC is removed once its pod is deleted",
     tell: |story, _| {
         story.exists()?;
         story.claims_go = true;

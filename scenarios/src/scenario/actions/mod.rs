@@ -1,17 +1,14 @@
-//! What somebody does in a step. What goes wrong by itself is in [`crate::faults`].
+//! User actions in scenarios. Faults are in [`crate::faults`].
 //!
-//! Owns: one [`Row`] for each action, with everything that there is to know of it: its sentence, when it makes sense,
-//! what it changes in the story, and how a user does it. Parser, help and made-up stories are made from the rows.
-//! Always holds: an action prints as it is written.
+//! Each [`ActionDefinition`] holds an action's sentence pattern, validation and implementation. The parser, the help
+//! text and the scenario generator are derived from these definitions.
 //!
-//! | file | rows about |
-//! |---|---|
-//! | [`cluster`] | the cluster from its creation to its deletion, and its spec |
-//! | [`data`] | backups, what clients fill it with, and a quorum that is lost |
-//! | [`others`] | objects of the user's own, and other applications and clusters |
-//! | [`upkeep`] | who may touch the members, and when |
-//! | `generic` | any spec field, annotation or manifest, and the advice in the conditions |
-//! | [`meddling`] | what people do by hand, and other people's tools |
+//! - [`cluster`]: creating, editing and deleting the cluster.
+//! - [`data`]: backups, restores, database size and quorum recovery.
+//! - [`external`]: the user's own objects, EtcdUsers, cert-manager and other clusters.
+//! - [`maintenance`]: pausing, maintenance approval and restarts.
+//! - `generic`: arbitrary spec fields, annotations and manifests, and following advice.
+//! - [`manual_changes`]: changes made by hand or by other tools.
 
 pub mod cluster;
 pub mod data;
@@ -31,43 +28,44 @@ use crate::{
     world::Done,
 };
 
-/// A kind of action.
+/// The syntax, validation and implementation of one kind of user action.
 #[derive(Debug)]
 pub struct Row {
-    /// Its sentence, with a `<slot>` for each value.
+    /// The sentence pattern, with a `<slot>` for each argument.
     pub words: &'static str,
-    /// Another sentence for it, which prints as the first.
+    /// An alias pattern. The printer always uses `words`.
     pub also: Option<&'static str>,
-    /// What it means, in one line.
+    /// One-line description, shown by `scenarios language`.
     pub meaning: &'static str,
-    /// Notes in the story what it changes.
+    /// Validates the action against the scenario's state at this line, and updates that state.
     ///
     /// # Errors
-    /// When it makes no sense there; the text says why and what would.
+    ///
+    /// When the action is invalid at this point. The message says why and how to fix it.
     pub tell: fn(&mut Story, &Deed) -> Result<(), String>,
-    /// What becomes of what the cluster has.
+    /// The action's effect on the cluster's data.
     pub data: Data,
-    /// Does it.
+    /// Performs the action.
     pub act: for<'a> fn(&'a User, &'a Cluster, &'a Deed) -> LocalBoxFuture<'a, Done>,
 }
 
-/// What becomes of what the cluster has, which clients have to know.
+/// The effect of an action on the cluster's data, which determines whether client traffic stops or restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Data {
     Stays,
-    /// It stays, and another number of members has it.
+    /// The data is kept, but the number of members may change.
     Moves,
     Begins,
-    /// It begins as it did the last time.
+    /// The cluster is recreated from its previous manifest.
     BeginsAgain,
-    /// It begins with a backup.
+    /// A new cluster is created from a backup.
     Returns,
-    /// A backup takes its place.
+    /// The data is replaced by an in-place restore.
     GoesBack,
     Ends,
 }
 
-/// What most rows have: the cluster has to be there.
+/// Default field values for action definitions: requires an existing cluster and leaves its data unchanged.
 const USUAL: Row = Row {
     words: "",
     also: None,
@@ -77,13 +75,13 @@ const USUAL: Row = Row {
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };
 
-/// Every kind of action.
+/// Returns the definitions of all user actions.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     let all = [cluster::ROWS, data::ROWS, others::ROWS, upkeep::ROWS, meddling::ROWS];
     all.into_iter().chain([generic::ROWS]).flatten().copied()
 }
 
-/// Something that a user does.
+/// A user action with its arguments.
 #[derive(Clone, Debug)]
 pub struct Deed {
     pub row: &'static Row,
@@ -91,13 +89,13 @@ pub struct Deed {
 }
 
 impl Row {
-    /// What is done in a step.
+    /// Returns an instruction that performs this action without arguments.
     #[must_use]
     pub fn once(&'static self) -> Instruction {
         self.with([])
     }
 
-    /// The same, with a value for each slot.
+    /// Returns an instruction that performs this action with one value per slot.
     #[must_use]
     pub fn with(&'static self, values: impl Into<Vec<Value>>) -> Instruction {
         Instruction::Do(Action::User(self.deed(values)))
@@ -109,13 +107,13 @@ impl Row {
 }
 
 impl Deed {
-    /// Whether it is of this kind.
+    /// Whether this action is an instance of the definition `row`.
     #[must_use]
     pub fn is(&self, row: &Row) -> bool {
         self.row.words == row.words
     }
 
-    /// Its number. The parser has seen to it that each slot has its value.
+    /// Returns the numeric argument. The parser guarantees that every slot has a value.
     #[must_use]
     pub fn number(&self) -> u32 {
         self.find(|it| if let Value::Number(it) = it { Some(*it) } else { None }).unwrap_or(0)
@@ -132,19 +130,19 @@ impl Deed {
         self.find(|it| if let Value::Version(it) = it { Some(*it) } else { None })
     }
 
-    /// The key of its annotation.
+    /// Returns the annotation key argument.
     pub(crate) fn key(&self) -> &str {
         self.find(|it| if let Value::Text(it) = it { Some(it.as_str()) } else { None })
             .unwrap_or("")
     }
 
-    /// The value of its annotation.
+    /// Returns the annotation value argument.
     pub(crate) fn quoted(&self) -> &str {
         self.find(|it| if let Value::Quoted(it) = it { Some(it.as_str()) } else { None })
             .unwrap_or("")
     }
 
-    /// Its patch or manifest.
+    /// Returns the YAML argument: a patch or a manifest.
     pub(crate) fn yaml(&self) -> &Yaml {
         static EMPTY: LazyLock<Yaml> = LazyLock::new(|| serde_json::json!({}).into());
         self.find(|it| if let Value::Yaml(it) = it { Some(it) } else { None }).unwrap_or(&EMPTY)
@@ -154,7 +152,7 @@ impl Deed {
         self.values.iter().find_map(is_it)
     }
 
-    /// The object of the user's own that it is about.
+    /// Returns the user-owned object that this action names, if any.
     #[must_use]
     pub fn own(&self) -> Option<Own> {
         match &self.values[..] {

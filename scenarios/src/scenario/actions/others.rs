@@ -1,4 +1,4 @@
-//! Objects of the user's own, and other applications and clusters.
+//! Actions for the user's own objects, EtcdUsers, cert-manager issuers, a second cluster and external members.
 
 use super::{Data, Row, USUAL};
 use crate::user::beside;
@@ -23,11 +23,12 @@ pub(super) static ROWS: &[&Row] = &[
 
 pub static MAKE: Row = Row {
     words: "a <kind> named <name> exists",
-    meaning: "the user has an object of that name, with content of their own; a ResourceQuota asks every pod for a limit of its memory, a LimitRange every volume for 5 GiB",
+    meaning: "the user creates an unrelated object with this name; a ResourceQuota requires a memory \
+         limit on every pod, and a LimitRange requires 5 GiB per volume",
     tell: |story, it| {
         if let Some(own) = it.own() {
             if story.own.contains(&own) {
-                return Err(format!("there is a {own} already at this point"));
+                return Err(format!("a {own} already exists at this point"));
             }
             story.own.push(own);
         }
@@ -39,11 +40,11 @@ pub static MAKE: Row = Row {
 
 pub static GIVE_UP: Row = Row {
     words: "delete the <kind> named <name>",
-    meaning: "the user gives way, and deletes that object",
+    meaning: "the user deletes this user-owned object",
     tell: |story, it| {
         let found = story.own.iter().position(|own| it.own().as_ref() == Some(own));
         let own = it.own().map_or_else(String::new, |own| own.to_string());
-        let why = || format!("the user has no {own} at this point: `a {own} exists` comes first");
+        let why = || format!("the user has no {own} at this point: add `a {own} exists` first");
         story.own.remove(found.ok_or_else(why)?);
         Ok(())
     },
@@ -53,11 +54,11 @@ pub static GIVE_UP: Row = Row {
 
 pub static CREATE_TENANT: Row = Row {
     words: "create an EtcdUser",
-    meaning: "an application gets a certificate of its own, for keys that begin with `tenant/`",
+    meaning: "an application gets a client certificate with access to keys under `tenant/`",
     tell: |story, _| {
         story.exists()?;
         if story.tenant == Some(true) {
-            return Err("there is an EtcdUser already at this point".to_owned());
+            return Err("an EtcdUser already exists at this point".to_owned());
         }
         story.tenant = Some(true);
         Ok(())
@@ -68,7 +69,7 @@ pub static CREATE_TENANT: Row = Row {
 
 pub static DELETE_TENANT: Row = Row {
     words: "delete the EtcdUser",
-    meaning: "that application is to reach nothing any more",
+    meaning: "the user deletes the EtcdUser, which revokes the application's access",
     tell: |story, _| {
         story.has_a_tenant()?;
         story.tenant = Some(false);
@@ -78,7 +79,7 @@ pub static DELETE_TENANT: Row = Row {
     ..USUAL
 };
 
-/// Members restart whenever somebody else signs, and as clients come to trust him.
+/// Defaults for actions that change the CA. Members restart when the CA changes, and again as it becomes trusted.
 pub(super) const OF_AN_ISSUER: Row = Row {
     tell: |story, _| {
         story.exists()?;
@@ -98,29 +99,30 @@ static INSTALL_ISSUER: Row = Row {
 
 pub static ISSUE: Row = Row {
     words: "have cert-manager sign the certificate",
-    meaning: "the user makes an issuer with an authority of his own, and members show a certificate of it",
+    meaning: "the user creates a CA Issuer and has it sign the members' certificate",
     act: |user, cluster, _| Box::pin(user.make_issuer(cluster)),
     ..OF_AN_ISSUER
 };
 
 static ISSUE_BY_NOBODY: Row = Row {
     words: "name an issuer of cert-manager that is not there",
-    meaning: "the user has mistyped it, or cert-manager was never installed",
+    meaning: "the user references a missing Issuer, as after a typo or without cert-manager installed",
     act: |user, cluster, _| Box::pin(user.name_issuer(cluster, "nobody")),
     ..OF_AN_ISSUER
 };
 
 pub static ANOTHER_AUTHORITY: Row = Row {
     words: "give the issuer another authority",
-    meaning: "the company's authority is replaced at once, key and all, and signs anew",
+    meaning: "the Issuer's CA certificate and key are replaced abruptly, and certificates are reissued",
     act: |user, _, _| Box::pin(user.replace_authority()),
     ..OF_AN_ISSUER
 };
 
-/// An operator that looks after one cluster at a time, or is held up by one that is broken, is found out by it.
+/// Creates a second EtcdCluster, to detect operators that reconcile one cluster at a time or are blocked by a broken
+/// one.
 pub static CREATE_BESIDE: Row = Row {
     words: "create a second cluster of size <size>",
-    meaning: "the user creates another cluster beside the first; no fault is aimed at it",
+    meaning: "the user creates a second EtcdCluster, which no fault targets",
     tell: |story, it| {
         if story.beside.is_some() {
             return Err("the second cluster exists already at this point".to_owned());
@@ -134,10 +136,10 @@ pub static CREATE_BESIDE: Row = Row {
 
 pub static SCALE_BESIDE: Row = Row {
     words: "scale the second cluster to <size>",
-    meaning: "the user sets its number of members",
+    meaning: "the user sets the size of the second EtcdCluster",
     tell: |story, it| match story.exists_beside()? {
         now if now == it.number() => {
-            Err(format!("the second cluster is wanted at size {now} already"))
+            Err(format!("the desired size of the second cluster is already {now}"))
         }
         _ => {
             story.beside = Some(it.number());
@@ -150,11 +152,12 @@ pub static SCALE_BESIDE: Row = Row {
     ..USUAL
 };
 
-const ELSEWHERE: &str = "the user runs members of his own already at this point";
+const ELSEWHERE: &str = "external members already exist at this point";
 
 pub static RUN_ELSEWHERE: Row = Row {
     words: "an etcd cluster of <size> runs already",
-    meaning: "the user has one in a StatefulSet of his own, and its clients go on with it from here",
+    meaning: "the user runs an external etcd cluster in a separate StatefulSet, and clients start \
+         using it",
     tell: |story, it| {
         story.is_absent()?;
         story.elsewhere.is_none().then_some(()).ok_or_else(|| ELSEWHERE.to_owned())?;
@@ -168,10 +171,11 @@ pub static RUN_ELSEWHERE: Row = Row {
 
 pub static JOIN_ELSEWHERE: Row = Row {
     words: "create the cluster by joining it",
-    meaning: "the user creates the cluster as a part of the one that he runs himself",
+    meaning: "the user creates an EtcdCluster that joins the external etcd cluster",
     tell: |story, _| {
         let first = RUN_ELSEWHERE.words;
-        let why = || format!("there is nothing to join at this point: `{first}` comes first");
+        let why =
+            || format!("there is no external cluster to join at this point: add `{first}` first");
         story.elsewhere.map(drop).ok_or_else(why)?;
         story.create()?;
         story.guest = true;
@@ -183,10 +187,14 @@ pub static JOIN_ELSEWHERE: Row = Row {
 
 pub static LEAVE_ELSEWHERE: Row = Row {
     words: "let the others go",
-    meaning: "the user sees to it that nobody starts the members that he runs himself anew, and gives the word by which they leave",
+    meaning: "the user ensures that the external members will not be restarted, then approves their \
+         removal",
     tell: |story, _| {
         story.exists()?;
-        let why = || "nobody is to leave at this point: the others were not there first".to_owned();
+        let why = || {
+            "there are no external members to remove at this point: the cluster has not joined any"
+                .to_owned()
+        };
         story.guest.then_some(()).ok_or_else(why)?;
         (story.guest, story.elsewhere) = (false, Some(0));
         Ok(())
@@ -197,7 +205,8 @@ pub static LEAVE_ELSEWHERE: Row = Row {
 
 pub static ADD_ELSEWHERE: Row = Row {
     words: "add <size> members elsewhere",
-    meaning: "the user adds members of his own to the cluster by hand, one after the other, and waits until the status lists them",
+    meaning: "the user adds external members by hand, one at a time, and waits until the status \
+         lists them",
     tell: |story, it| {
         story.exists()?;
         story.elsewhere.is_none().then_some(()).ok_or_else(|| ELSEWHERE.to_owned())?;
@@ -210,9 +219,14 @@ pub static ADD_ELSEWHERE: Row = Row {
 
 pub(crate) static DELETE_EXTERNAL: Row = Row {
     words: "delete the external members",
-    meaning: "the members that the user runs are gone for good, while they may still be in etcd's membership",
+    meaning: "the external members are permanently deleted, but may remain in etcd's membership",
     tell: |story, _| {
-        let why = || format!("there are none at this point: `{}` comes first", RUN_ELSEWHERE.words);
+        let why = || {
+            format!(
+                "there are no external members at this point: add `{}` first",
+                RUN_ELSEWHERE.words
+            )
+        };
         story.elsewhere.filter(|count| *count > 0).ok_or_else(why)?;
         story.elsewhere = Some(0);
         Ok(())

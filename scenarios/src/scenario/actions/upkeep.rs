@@ -1,4 +1,4 @@
-//! Who may touch the members, and when.
+//! Actions that pause reconciliation, and that hold, approve or request member restarts.
 
 use operator::{api::PAUSED, identity::MAINTENANCE_ANNOTATION};
 use serde_json::json;
@@ -9,7 +9,7 @@ pub(super) static ROWS: &[&Row] = &[&PAUSE, &RESUME, &HOLD, &APPROVE, &RESTART_A
 
 pub static PAUSE: Row = Row {
     words: "pause the cluster",
-    meaning: "the user has the operator leave the members as they are",
+    meaning: "the user pauses reconciliation, so the operator leaves the members unchanged",
     tell: |story, _| {
         story.exists()?;
         story.paused = true;
@@ -21,11 +21,13 @@ pub static PAUSE: Row = Row {
 
 pub static RESUME: Row = Row {
     words: "end the pause",
-    meaning: "the operator looks after the members again",
+    meaning: "the user resumes reconciliation",
     tell: |story, _| {
         story.exists()?;
         let was_paused = std::mem::replace(&mut story.paused, false);
-        was_paused.then_some(()).ok_or_else(|| "nothing is paused: `pause the cluster`".to_owned())
+        was_paused.then_some(()).ok_or_else(|| {
+            "the cluster is not paused at this point: add `pause the cluster` first".to_owned()
+        })
     },
     act: |user, cluster, _| Box::pin(user.annotate(&cluster.name, PAUSED, None)),
     ..USUAL
@@ -33,7 +35,7 @@ pub static RESUME: Row = Row {
 
 pub static HOLD: Row = Row {
     words: "have restarts wait for approval",
-    meaning: "the user sets `spec.maintenance` without a window, and takes an earlier approval back",
+    meaning: "the user sets `spec.maintenance` without a window, and removes any earlier approval",
     act: |user, cluster, it| {
         Box::pin(async move {
             user.annotate(&cluster.name, MAINTENANCE_ANNOTATION, None).await?;
@@ -45,7 +47,7 @@ pub static HOLD: Row = Row {
 
 pub static APPROVE: Row = Row {
     words: "approve restarts",
-    meaning: "healthy members may be restarted for a day",
+    meaning: "the user allows restarts of healthy members for one day",
     act: |user, cluster, _| {
         let now = user.now().to_string();
         Box::pin(user.annotate(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))
@@ -55,7 +57,7 @@ pub static APPROVE: Row = Row {
 
 pub static RESTART_ALL: Row = Row {
     words: "have all members restarted",
-    meaning: "the user annotates their pods, which are restarted one by one",
+    meaning: "the user annotates all member pods, and the operator restarts them one at a time",
     act: |user, cluster, _| Box::pin(user.have_restarted(&cluster.name)),
     ..USUAL
 };
